@@ -1,5 +1,6 @@
 // The declaration of a command: its name, metadata and implementation (`body`) in one place.
 
+public import ApusKeyspace
 public import ApusProtocol
 internal import Synchronization
 
@@ -31,7 +32,7 @@ public final class Command: Sendable {
         /// In a cluster, such keys must be in the slot of the keys that it names.
         case keysAndBeyond(where: @Sendable (Arguments) -> Bool)
         /// Like `keysAndBeyond`, for a call whose values name the other keys. It still runs where its own keys are.
-        case keysAndCompanions(where: @Sendable (Arguments) -> Bool)
+        case keysAndCompanions(where: @Sendable (Arguments, Partitions) -> Bool)
         /// No partition, since the command touches no keys.
         case nothing
         /// The partition of the slot whose number is this argument.

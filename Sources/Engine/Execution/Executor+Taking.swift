@@ -132,7 +132,7 @@ extension Executor {
             return declared
         case .keysAndBeyond(let reachesBeyond) where allowsCrossSlot && reachesBeyond(arguments):
             return partitions.all
-        case .keysAndCompanions(let reachesBeyond) where !isClusterEnabled && reachesBeyond(arguments):
+        case .keysAndCompanions(let reachesBeyond) where !isClusterEnabled && reachesBeyond(arguments, core.partitions):
             return partitions.all
         case .keys, .keysAndBeyond, .keysAndCompanions: return partitionsOfKeys(of: command, arguments)
         }

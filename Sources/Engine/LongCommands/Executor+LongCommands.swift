@@ -22,8 +22,8 @@ extension Executor {
         guard !isStalled || adopted.slowScripts.isEmpty else { return false }
         switch call.command.scope {
         case .keys: return true
-        case .keysAndBeyond(let reachesBeyond), .keysAndCompanions(let reachesBeyond):
-            return !reachesBeyond(call.arguments)
+        case .keysAndBeyond(let reachesBeyond): return !reachesBeyond(call.arguments)
+        case .keysAndCompanions(let reachesBeyond): return !reachesBeyond(call.arguments, core.partitions)
         default: return call.command.traits.contains(.listsKeys) && !session.obstacles.contains(.importSource)
         }
     }

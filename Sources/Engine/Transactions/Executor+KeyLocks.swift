@@ -62,7 +62,7 @@ extension Executor {
             if slot >= 0, slot < slotCount { locks.add(slot: Int(slot)) }
         case .keysAndBeyond(let reachesBeyond) where reachesBeyond(arguments):
             if slotMap?.ownsAllSlots == true { locks.isEverything = true } else { coversSlots = true }
-        case .keysAndCompanions(let reachesBeyond): coversSlots = reachesBeyond(arguments)
+        case .keysAndCompanions(let reachesBeyond): coversSlots = reachesBeyond(arguments, core.partitions)
         default:
             if command.needsAllShards, !command.flags.isDisjoint(with: [.write, .readonly]) {
                 locks.isEverything = true

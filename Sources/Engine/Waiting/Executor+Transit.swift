@@ -40,7 +40,8 @@ extension Executor {
         case .allValues, .allKeys, .script: true
         // A snapshot needs all values of a slot that is flushed, including the lent ones.
         case .slot: isInSnapshot && command.flags.contains(.write)
-        case .keysAndBeyond(let reachesBeyond), .keysAndCompanions(let reachesBeyond): reachesBeyond(arguments)
+        case .keysAndBeyond(let reachesBeyond): reachesBeyond(arguments)
+        case .keysAndCompanions(let reachesBeyond): reachesBeyond(arguments, core.partitions)
         default: false
         }
     }

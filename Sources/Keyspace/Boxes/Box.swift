@@ -29,6 +29,7 @@ public final class Box<Value: BoxedValue>: AnyBox {
         super.init(Value.self)
         bookedBytes = usedBytes
         census.add(1, of: Value.self)
+        if self.value.hasCompanions { census.noteCompanions() }
     }
 
     deinit { census.add(-1, of: Value.self) }
@@ -44,8 +45,13 @@ public final class Box<Value: BoxedValue>: AnyBox {
 /// Counts the boxes of a node by their type, including copies and removed ones that are not freed yet. Thread: any.
 final class BoxCensus: Sendable {
     private let counts = Mutex<[(type: any BoxedValue.Type, count: Int)]>([])
+    private let hasSeenCompanions = Atomic(false)
 
     var types: [any BoxedValue.Type] { counts.withLock { $0.filter { $0.count > 0 }.map { $0.type } } }
+    var mayHaveCompanions: Bool { hasSeenCompanions.load(ordering: .relaxed) }
+
+    /// Writes only once, so that the workers do not contend for the cache line.
+    fileprivate func noteCompanions() { if !mayHaveCompanions { hasSeenCompanions.store(true, ordering: .relaxed) } }
 
     fileprivate func add(_ change: Int, of type: any BoxedValue.Type) {
         counts.withLock { counts in
@@ -107,6 +113,7 @@ extension Keyspace {
     @inline(__always)
     public func change<Value>(_ box: Box<Value>, _ body: (inout Value) -> Void) {
         body(&box.value)
+        if box.value.hasCompanions { census.noteCompanions() }
         let usedBytes = box.usedBytes
         memory.countAllocatorBytes(usedBytes - exchange(&box.bookedBytes, with: usedBytes))
     }

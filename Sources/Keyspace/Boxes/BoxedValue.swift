@@ -13,6 +13,8 @@ public protocol BoxedValue: Sendable {
     var count: Int { get }
     /// The memory that the value refers to, including what it shares with copies. Takes constant time.
     var usedBytes: Int { get }
+    /// Whether the value names other keys, which its commands then use without declaring them. Takes constant time.
+    var hasCompanions: Bool { get }
 
     /// Frees about `budget` blocks, and lowers the budget. Returns whether little enough is left to free it at once.
     /// After the first call, the value is used for nothing else.
@@ -21,6 +23,10 @@ public protocol BoxedValue: Sendable {
     func digest<Digest: ValueDigest>(into digest: inout Digest)
     /// Stops the process if the value is inconsistent. For tests.
     func checkInvariants()
+}
+
+extension BoxedValue {
+    @inlinable public var hasCompanions: Bool { false }
 }
 
 /// The names and the number by which clients know a type.

@@ -18,6 +18,9 @@ public final class Partitions: @unchecked Sendable {
     private let locator: KeyLocator
     private let census: BoxCensus
 
+    /// Whether the node has ever had a value with companions (`BoxedValue.hasCompanions`). Needs no lock.
+    public var mayHaveCompanions: Bool { census.mayHaveCompanions }
+
     /// - Parameters:
     ///   - isShared: whether several threads lock partitions.
     ///   - usesHashSlots: whether each hash slot has its own table, as in a cluster.

@@ -33,7 +33,7 @@ enum RuleCommands {
             flags: .write,
             group: .timeSeries,
             since: "8.0.0",
-            scope: .keysAndCompanions { _ in true },
+            scope: .keysAndCompanions { _, _ in true },
             syntax: "<source:key> <destination:key>" + syntax,
             body
         )
@@ -67,7 +67,6 @@ enum RuleCommands {
         var name = to.bytes.array
         while kept.contains(where: { $0.destination == name }) { name.append(UInt8(ascii: "'")) }
         let buckets = Buckets(duration: aggregation.buckets.duration, alignment: alignment)
-        Links.noteUse()
         call.change(source, of: from, .series("ts.createrule:src")) { series in
             if kept.isEmpty { (series.name, series.family) = (from.bytes.array, .random(in: 1 ... .max)) }
             (series.source, series.rules) = (

@@ -24,7 +24,10 @@ final class Directory: KeyChangeObserver {
             guard box != nil || !listings.isEmpty else { return }
             let key = key.array
             let listing = box.map {
-                Listing(labels: $0.value.labels, name: $0.value.hasLinks && $0.value.name != key ? $0.value.name : nil)
+                Listing(
+                    labels: $0.value.labels,
+                    name: $0.value.hasCompanions && $0.value.name != key ? $0.value.name : nil
+                )
             }
             let former = listings[key]
             guard listing != former else { return }

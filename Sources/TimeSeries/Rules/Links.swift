@@ -7,7 +7,6 @@ internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
-internal import Synchronization
 
 /// A series and its key. It is valid during one command.
 struct Placed {
@@ -16,13 +15,9 @@ struct Placed {
 }
 
 struct Links {
-    /// Whether this process has ever had a rule. Until then, a command needs only the partitions of its keys.
-    private static let areUsed = Atomic(false)
-
-    static func noteUse() { areUsed.store(true, ordering: .relaxed) }
-
+    /// Until the node has had a rule, a command needs only the partitions of its keys.
     static func scope(where needsLinks: @escaping @Sendable (Arguments) -> Bool = { _ in true }) -> Command.Scope {
-        .keysAndCompanions { areUsed.load(ordering: .relaxed) && needsLinks($0) }
+        .keysAndCompanions { arguments, partitions in partitions.mayHaveCompanions && needsLinks(arguments) }
     }
 
     private let call: Call
@@ -31,8 +26,8 @@ struct Links {
 
     init(of key: Key, _ box: Box<Series>, _ call: Call) throws(CommandError) {
         (self.call, own, slot) = (call, Placed(key: key.bytes.array, box: box), key.slot)
-        // The first rule of the process may be newer than the command's choice of partitions.
-        guard !box.value.hasLinks || call.isClusterEnabled || call.keyspaces.count == call.partitionCount else {
+        // The first rule of the node may be newer than the command's choice of partitions.
+        guard !box.value.hasCompanions || call.isClusterEnabled || call.keyspaces.count == call.partitionCount else {
             throw .text("TRYAGAIN TSDB: a compaction rule was created during the command")
         }
     }

@@ -74,7 +74,6 @@ extension Series: StoredValue {
         (self.retention, self.policy, self.source, self.tolerance) = (retention, policy, source, tolerance)
         (self.rules, family) = (rules, UInt32(options >> 32))
         setLabels(labels)
-        if hasLinks { Links.noteUse() }
     }
 
     /// The samples are encoded again, so the rest of a chunk's state need not be trusted.

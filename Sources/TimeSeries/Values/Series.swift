@@ -61,7 +61,7 @@ struct Series {
 
     init(name: [UInt8], _ samples: Samples) { (self.name, self.samples) = (name, samples) }
 
-    var hasLinks: Bool { source != nil || !rules.isEmpty }
+    var hasCompanions: Bool { source != nil || !rules.isEmpty }
 
     var chunkByteCount: Int {
         get { samples.chunkByteCount }
