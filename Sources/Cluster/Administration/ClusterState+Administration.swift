@@ -92,7 +92,8 @@ extension ClusterState {
         failover.reset()
         withdrawOffers()
         handOver.reset(&core)
-        (voter, readiness) = (Voter(), Readiness())
+        voter.reset()
+        readiness = Readiness()
         (core.nodes.roll, core.epochs.lastWon) = (VoterRoll(), nil)
         if hard {
             core.standing.isNew = true

@@ -29,7 +29,7 @@ struct Readiness: Sendable {
 
     /// Tells the members when this replica gets or loses its copy, and notes when it has taken its place. Called at
     /// every tick.
-    mutating func tick(_ restart: Restart, _ core: inout ClusterCore) {
+    mutating func tick(_ restart: Restart, _ reentry: Reentry, _ core: inout ClusterCore) {
         if exchange(&hasAnnouncedStep, with: core.isInStep) != hasAnnouncedStep {
             for index in core.nodes.indices where core.nodes[index].presence.run != nil {
                 if let link = core.nodes[index].outbound { core.sendHeartbeat(.pong, on: link, withGossip: false) }
@@ -38,7 +38,7 @@ struct Readiness: Sendable {
         guard completedShard != core.myself.shard, let primary = primaryWithSlots(core), core.health == .ok else {
             return
         }
-        if obstacle(toCompleting: primary, restart, core) == nil { completedShard = core.myself.shard }
+        if obstacle(toCompleting: primary, restart, reentry, core) == nil { completedShard = core.myself.shard }
     }
 
     private func primaryWithSlots(_ core: ClusterCore) -> NodeIndex? {
@@ -57,10 +57,12 @@ struct Readiness: Sendable {
         guard restart.lateCopies.isEmpty else {
             return "A silent replica may have the only data of this shard. If it is gone, CLUSTER FORGET removes it"
         }
-        return completedShard == core.myself.shard ? nil : obstacle(toCompleting: primary, restart, core)
+        return completedShard == core.myself.shard ? nil : obstacle(toCompleting: primary, restart, reentry, core)
     }
 
-    private func obstacle(toCompleting primary: NodeIndex, _ restart: Restart, _ core: ClusterCore) -> String? {
+    private func obstacle(toCompleting primary: NodeIndex, _ restart: Restart, _ reentry: Reentry, _ core: ClusterCore)
+        -> String?
+    {
         let replicas = core.nodes.replicas(of: primary)
         let copies = Self.copies(ofShardOf: primary, among: replicas, restart, core)
         guard copies.contains(.myself) else { return "This node has no copy of its shard yet" }
@@ -69,7 +71,7 @@ struct Readiness: Sendable {
         guard copies.count > 1 || !wantsReplica else { return "This node has the only copy of its shard" }
         // The next node that stops may need this one as its successor, or its vote.
         let voters = core.nodes.indices.filter { $0 != .myself && core.nodes.isVoter($0) && !core.nodes[$0].isFailed }
-        let isKnown = voters.allSatisfy { core.nodes[$0].hasKnownThisNode }
+        let isKnown = voters.allSatisfy { reentry.hasKnownThisNode[$0] }
         let awaitsRoll = core.nodes.roll.namesVoters && core.voterFlags.contains(.wantsToVote) && !core.isVoter
         guard isKnown, !awaitsRoll, core.healthCheck.hasListenedSinceStart(at: core.now) else {
             return "This node does not take part in elections yet"

@@ -59,10 +59,10 @@ enum Recollections {
 
     /// Makes the nodes that a member names replicas of this node, unless they have said otherwise themselves.
     ///
-    /// - Returns: whether this node has not compared its data with one of them.
+    /// - Returns: those of them that are its replicas now.
     @discardableResult
     static func addReplicas(of recollection: Recollection, with gossip: [GossipEntry], _ core: inout ClusterCore)
-        -> Bool
+        -> [NodeIndex]
     {
         for entry in gossip where recollection.replicas.contains(entry.id) && core.nodes.index(of: entry.id) == nil {
             core.addNode(gossiped: entry)
@@ -74,7 +74,7 @@ enum Recollections {
             core.schedule(.save)
             core.setShard(core.myself.shard, of: index)
         }
-        return named.contains { core.nodes[$0].replicaOf == .myself && !core.nodes[$0].wasInShardAtStart }
+        return named.filter { core.nodes[$0].replicaOf == .myself }
     }
 }
 

@@ -6,13 +6,23 @@ struct Reentry: Sendable {
     private var lacksSharedState = false
     /// Whether most members that answer have removed this node.
     private(set) var isForgotten = false
+    /// Whether a member has taken this node for a member, in this run or by nodes.conf.
+    private(set) var hasKnownThisNode = PerMember(initially: false)
+    /// Whether a member has answered this process as a member. The answer to an anonymous probe does not count.
+    private(set) var hasAcceptedThisRun = PerMember(initially: false)
 
     func publish(to standing: inout Standing) { standing.lacksSharedState = lacksSharedState }
 
     /// Records a start from nodes.conf. The tables must have its contents.
     mutating func noteStart(_ core: inout ClusterCore) {
+        for index in core.nodes.indices { hasKnownThisNode[index] = true }
         lacksSharedState = core.configuration.isBusAuthenticated && core.hasOtherMembers
         publish(to: &core.standing)
+    }
+
+    mutating func remove(_ member: NodeIndex) {
+        hasKnownThisNode.remove(member)
+        hasAcceptedThisRun.remove(member)
     }
 
     mutating func reset(_ core: inout ClusterCore) {
@@ -32,14 +42,17 @@ struct Reentry: Sendable {
         }
     }
 
+    /// Records that a member has addressed this node by its id.
+    mutating func noteRecognition(by member: NodeIndex) { hasKnownThisNode[member] = true }
+
     /// Applies a PONG on the link to a member.
     mutating func noteRegard(of index: NodeIndex, in header: BusHeader, on id: LinkID, _ core: inout ClusterCore) {
         if core.links[id].hasAnswered {
-            (core.nodes[index].hasKnownThisNode, core.nodes[index].hasAcceptedThisRun) = (true, true)
+            (hasKnownThisNode[index], hasAcceptedThisRun[index]) = (true, true)
             // An older version gives no recollection.
             if header.membership?.run == nil { noteSharedStateIsCurrent(&core) }
         }
-        if isForgotten || !core.links[id].hasAnswered && core.nodes[index].hasKnownThisNode { checkIfForgotten(&core) }
+        if isForgotten || !core.links[id].hasAnswered && hasKnownThisNode[index] { checkIfForgotten(&core) }
     }
 
     mutating func noteSharedStateIsCurrent(_ core: inout ClusterCore) {
@@ -57,7 +70,7 @@ struct Reentry: Sendable {
     /// The members that have known this node, and answer it as a stranger now.
     private func membersWithoutThisNode(_ core: ClusterCore) -> [NodeIndex] {
         core.nodes.indices.filter { index in
-            guard core.nodes[index].hasKnownThisNode, let link = core.nodes[index].outbound else { return false }
+            guard hasKnownThisNode[index], let link = core.nodes[index].outbound else { return false }
             return core.links[link].answeredPing != nil && !core.links[link].hasAnswered
         }
     }

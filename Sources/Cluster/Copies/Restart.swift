@@ -7,6 +7,8 @@ struct Restart: Sendable {
     private var wait: RestartWait?
     /// The replicas that may have the only data of this shard, and have not answered since this primary restarted.
     private(set) var lateCopies: [NodeID] = []
+    /// Whether this node has counted a member among its shard when it compared its loaded data with theirs.
+    private var wasInShardAtStart = PerMember(initially: false)
 
     /// Whether the files may lack acknowledged changes, so that a replica should take over.
     var prefersReplica: Bool { wait?.rule == .prefersReplica }
@@ -27,13 +29,15 @@ struct Restart: Sendable {
         standing.needsReplica = wait?.needsReplica == true
     }
 
+    mutating func remove(_ member: NodeIndex) { wasInShardAtStart.remove(member) }
+
     // MARK: The files
 
     /// Records a start from nodes.conf. The tables must have its contents.
     mutating func noteStart(_ core: inout ClusterCore) {
         start = StartFacts(epoch: core.epochs.current)
         publish(to: &core.standing)
-        for index in core.shardMembers { core.nodes[index].wasInShardAtStart = true }
+        for index in core.shardMembers { wasInShardAtStart[index] = true }
     }
 
     func record(_ core: ClusterCore) -> CopyRecord {
@@ -109,9 +113,8 @@ struct Restart: Sendable {
         else { return }
         let lackedChanges = lacksChanges
         start?.noteRecollectedOffset(recollection.offset)
-        guard Recollections.addReplicas(of: recollection, with: gossip, &core) || lacksChanges != lackedChanges else {
-            return
-        }
+        let replicas = Recollections.addReplicas(of: recollection, with: gossip, &core)
+        guard replicas.contains(where: { !wasInShardAtStart[$0] }) || lacksChanges != lackedChanges else { return }
         core.log(.notice, "The files of this node lack replicas or changes that node \(core.nodes[sender].id) knows of")
         waitForReplicas(&core)
     }
@@ -148,7 +151,7 @@ struct Restart: Sendable {
         if let history = start?.loaded?.history { noteIfBlank(loaded: history, &core) }
         start?.hasCompared = true
         publish(to: &core.standing)
-        for index in core.shardMembers { core.nodes[index].wasInShardAtStart = true }
+        for index in core.shardMembers { wasInShardAtStart[index] = true }
         core.schedule([.healthCheck, .durableSave])
         guard rule == .prefersReplica else { return }
         core.log(

@@ -3,7 +3,7 @@
 enum Successors {
     /// Notes a process without files at the address of a member. With an autopilot, it is asked to join, because it may
     /// be the only seed.
-    static func noteOccupant(_ header: BusHeader, at index: NodeIndex, _ core: inout ClusterCore) {
+    static func noteOccupant(_ header: BusHeader, at index: NodeIndex, _ reentry: Reentry, _ core: inout ClusterCore) {
         guard let mark = header.membership, mark.status.contains(.isNew) else { return }
         (core.nodes[index].succession.occupant, core.nodes[index].succession.invitation) = (header.sender, nil)
         guard !core.isUnformed, mark.flags.contains(.isFree), !mark.flags.contains(.holdsKeys), header.slots.isEmpty
@@ -14,16 +14,16 @@ enum Successors {
             busPort: core.nodes[index].busPort,
             since: core.now
         )
-        invite(occupantAt: index, &core)
+        invite(occupantAt: index, reentry, &core)
     }
 
     /// Asks the occupant to join, or keeps the invitation for a later tick.
-    private static func invite(occupantAt index: NodeIndex, _ core: inout ClusterCore) {
+    private static func invite(occupantAt index: NodeIndex, _ reentry: Reentry, _ core: inout ClusterCore) {
         guard let invitation = core.nodes[index].succession.invitation else { return }
         if let id = core.nodes[index].succession.occupant, core.nodes.index(of: id) == nil,
             core.configuration.autopilot.isOn
         {
-            guard mayInvite(after: invitation.since, core) else { return }
+            guard mayInvite(after: invitation.since, reentry, core) else { return }
             let handshake = Handshake(purpose: .joining(id))
             Membership.start(handshake, ip: invitation.ip, port: invitation.port, busPort: invitation.busPort, &core)
         }
@@ -32,17 +32,17 @@ enum Successors {
 
     /// A new node that a clone invited would take it for the original, so a member must have accepted this process. If
     /// all members were replaced, none can. An original that they have accepted then gets a head start.
-    private static func mayInvite(after time: Instant, _ core: ClusterCore) -> Bool {
+    private static func mayInvite(after time: Instant, _ reentry: Reentry, _ core: ClusterCore) -> Bool {
         let members = core.nodes.indices.filter { $0 != .myself && !core.nodes[$0].isInHandshake }
-        return members.contains { core.nodes[$0].hasAcceptedThisRun }
+        return members.contains { reentry.hasAcceptedThisRun[$0] }
             || core.now - time >= .seconds(2) && members.allSatisfy { core.nodes[$0].succession.occupant != nil }
     }
 
     /// Called at every tick.
-    static func tick(_ core: inout ClusterCore) {
+    static func tick(_ reentry: Reentry, _ core: inout ClusterCore) {
         for index in core.nodes.indices
         where core.nodes[index].pingSent != nil || core.nodes[index].succession.occupant != nil {
-            invite(occupantAt: index, &core)
+            invite(occupantAt: index, reentry, &core)
             guard !core.nodes[index].isReplaced, let successor = occupant(at: index, core) ?? namesake(of: index, core)
             else { continue }
             if !core.nodes[index].flags.contains(.withoutAddress) {

@@ -1,6 +1,13 @@
 // The rules that all candidates follow: a replica in a `Failover`, and a primary that renews its epoch in a `HandOver`.
 
-enum Candidacy {
+struct Candidacy: Sendable {
+    /// The config epoch of a member when it last voted for this node.
+    private var epochAtVote = PerMember<UInt64?>(initially: nil)
+
+    mutating func noteVote(of voter: NodeIndex, _ header: BusHeader) { epochAtVote[voter] = header.configEpoch }
+
+    mutating func remove(_ member: NodeIndex) { epochAtVote.remove(member) }
+
     /// The terms for an election in the next epoch.
     static func terms(for reason: ElectionTerms.Reason, taking transfer: SlotTransfer? = nil, _ core: ClusterCore)
         -> ElectionTerms?
@@ -34,10 +41,10 @@ enum Candidacy {
     }
 
     /// The voters whose votes count: those that have stayed voters since, and that no other node may have replaced.
-    static func countedVoters(_ voters: [NodeID], _ core: ClusterCore) -> [NodeIndex] {
+    func countedVoters(_ voters: [NodeID], _ core: ClusterCore) -> [NodeIndex] {
         voters.compactMap { core.nodes.index(of: $0) }.filter {
             core.nodes.isVoter($0)
-                && (core.nodes.roll.namesVoters || core.nodes[$0].epochAtVote == core.nodes[$0].configEpoch)
+                && (core.nodes.roll.namesVoters || epochAtVote[$0] == core.nodes[$0].configEpoch)
                 && !core.mayHaveLostVote($0)
         }
     }

@@ -5,17 +5,27 @@
 // other a `ContactQuery` of 37 bytes in a MODULE message. Valkey ignores messages of unknown modules. So queries
 // replace these PINGs only for nodes that are known to answer queries.
 
-enum Contacts {
+struct Contacts: Sendable {
+    /// Whether a member is known to answer a `ContactQuery`.
+    var answersQueries = PerMember(initially: false)
+    /// When an unanswered query was sent.
+    private var askedAt = PerMember<Instant?>(initially: nil)
+
+    mutating func remove(_ member: NodeIndex) {
+        answersQueries.remove(member)
+        askedAt.remove(member)
+    }
+
     /// Sends queries or PINGs if fewer than `needed` voters have a contact from the last half node timeout.
     ///
     /// Heartbeats alone are not enough, because a node is not pinged while gossip says that it is alive. The nodes that
     /// answered last are asked first.
-    static func request(among voters: [NodeIndex], needed: Int, _ core: inout ClusterCore) {
+    mutating func request(among voters: [NodeIndex], needed: Int, _ core: inout ClusterCore) {
         let contactLimit = core.now - core.nodeTimeout / 2
         // A query without an answer for an eighth of the node timeout does not count any more: another node is asked.
         let queryLimit = core.now - core.nodeTimeout / 8
         let silent = voters.filter {
-            !core.nodes[$0].contactedAt.isAfter(contactLimit) && !core.nodes[$0].contactAsked.isAfter(queryLimit)
+            !core.nodes[$0].contactedAt.isAfter(contactLimit) && !askedAt[$0].isAfter(queryLimit)
         }
         var missing = needed - voters.count + silent.count { !core.nodes[$0].pingSent.isAfter(queryLimit) }
         guard missing > 0 else { return }
@@ -40,31 +50,31 @@ enum Contacts {
     /// Sends `voter` a query if it is known to answer queries, or once per link to find that out.
     ///
     /// - Returns: whether an answer is expected. If not, the caller sends a PING.
-    private static func queryContact(_ voter: NodeIndex, on link: LinkID, _ core: inout ClusterCore) -> Bool {
+    private mutating func queryContact(_ voter: NodeIndex, on link: LinkID, _ core: inout ClusterCore) -> Bool {
         guard core.nodes[voter].flags.contains(.understandsLightModule), core.links[link].hasAnswered else {
             return false
         }
-        if let asked = core.nodes[voter].contactAsked, core.now - asked >= core.nodeTimeout / 8 {
-            core.nodes[voter].answersContactQueries = false
-            core.nodes[voter].contactAsked = nil
+        if let asked = askedAt[voter], core.now - asked >= core.nodeTimeout / 8 {
+            answersQueries[voter] = false
+            askedAt[voter] = nil
         }
-        let isKnownToAnswer = core.nodes[voter].answersContactQueries
+        let isKnownToAnswer = answersQueries[voter]
         guard isKnownToAnswer || !core.links[link].hasTriedContactQuery else { return false }
         core.links[link].hasTriedContactQuery = true
-        if isKnownToAnswer { core.nodes[voter].contactAsked = core.now }
+        if isKnownToAnswer { askedAt[voter] = core.now }
         send(ContactQuery(.question, askedAt: core.now.milliseconds), on: link, &core)
         return isKnownToAnswer
     }
 
     /// Answers a query, or records an answer as a contact at the time when the query was sent.
-    static func receive(_ query: ContactQuery, from sender: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
+    mutating func receive(_ query: ContactQuery, from sender: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
         switch query.kind {
         case .question:
-            let isBacked = !core.nodes[sender].isReplica && backs(sender, &core)
+            let isBacked = !core.nodes[sender].isReplica && Self.backs(sender, &core)
             send(ContactQuery(isBacked ? .answer : .refusal, askedAt: query.askedAt), on: link, &core)
         case .refusal:
             guard link == core.nodes[sender].outbound else { return }
-            (core.nodes[sender].answersContactQueries, core.nodes[sender].contactAsked) = (true, core.now)
+            (answersQueries[sender], askedAt[sender]) = (true, core.now)
             // A PING carries this node's claim, which the other node may lack.
             if core.nodes[sender].pingSent == nil { core.sendShortPing(on: link) }
         case .answer:
@@ -73,13 +83,13 @@ enum Contacts {
             guard link == core.nodes[sender].outbound, asked <= core.now, asked >= core.links[link].createdAt else {
                 return
             }
-            core.nodes[sender].answersContactQueries = true
-            core.nodes[sender].contactAsked = nil
+            answersQueries[sender] = true
+            askedAt[sender] = nil
             core.noteContact(with: sender, at: asked)
         }
     }
 
-    private static func send(_ query: ContactQuery, on link: LinkID, _ core: inout ClusterCore) {
+    private func send(_ query: ContactQuery, on link: LinkID, _ core: inout ClusterCore) {
         core.sendLight(query.message, on: link)
     }
 

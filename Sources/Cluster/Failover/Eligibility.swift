@@ -7,9 +7,27 @@
 // present primary. So a replica that has got another primary announces the offset 0, and is no candidate, until it has
 // synchronized.
 
-enum Eligibility {
+struct Eligibility: Sendable {
+    /// The least offset that a member has announced since it is a primary; nil for a replica.
+    var leastOffsetAsPrimary = PerMember<UInt64?>(initially: nil)
+    /// When a replica last reported that its primary is dead.
+    private var primaryFailureReportedAt = PerMember<Instant?>(initially: nil)
+
+    mutating func adopt(_ header: BusHeader, from member: NodeIndex, at now: Instant) {
+        leastOffsetAsPrimary[member] =
+            header.replicaOf == nil ? min(header.replicationOffset, leastOffsetAsPrimary[member] ?? .max) : nil
+        if header.flags.contains(.primaryFailed) { primaryFailureReportedAt[member] = now }
+    }
+
+    mutating func remove(_ member: NodeIndex) {
+        leastOffsetAsPrimary.remove(member)
+        primaryFailureReportedAt.remove(member)
+    }
+
+    // MARK: By positions
+
     /// Whether this replica has all writes that its dead or yielding primary has acknowledged. Asks the other nodes.
-    static func hasAllAcknowledgedWrites(of primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
+    func hasAllAcknowledgedWrites(of primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
         let (own, yields) = (core.position, core.nodes[primary].yields && !core.nodes[primary].isReplaced)
         guard core.configuration.replicaWriteQuorum > 0 else {
             return !yields || hasBestCopy(replacing: primary, &core)
@@ -32,7 +50,7 @@ enum Eligibility {
     }
 
     /// Whether this replica should take the role that its primary offers after a restart.
-    private static func hasBestCopy(replacing primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
+    private func hasBestCopy(replacing primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
         let (own, others) = (core.position, core.possibleCopies + [primary])
         core.ask(others)
         let areKeysLoaded = core.nodes[primary].holdsKeys != false
@@ -53,15 +71,15 @@ enum Eligibility {
 
     /// Whether this replica has all changes that its dead primary has confirmed to clients. Asks the other replicas for
     /// their offsets if that is not known yet.
-    static func hasAllConfirmedChanges(of primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
+    func hasAllConfirmedChanges(of primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
         guard core.configuration.replicaWriteQuorum > 0 else { return true }
         // Earlier primaries have acknowledged writes, too. The replicas that confirmed these may announce 0 now.
-        guard core.replicationOffset >= core.nodes[primary].leastOffsetAsPrimary ?? 0 else { return false }
+        guard core.replicationOffset >= leastOffsetAsPrimary[primary] ?? 0 else { return false }
         let others = core.nodes.replicas(of: primary).filter { $0 != .myself }
         // A replica's offset counts only if the replica sent it after it knew that the primary was dead. By that time,
         // a primary that uses a `Lease` has lost it, and acknowledges no more writes.
         let failedAt = core.nodes[primary].failedAt ?? core.now
-        let silent = others.filter { core.nodes[$0].primaryFailureReportedAt.map { $0 < failedAt } ?? true }
+        let silent = others.filter { primaryFailureReportedAt[$0].map { $0 < failedAt } ?? true }
         let ahead = others.count { !silent.contains($0) && core.nodes[$0].replicationOffset > core.replicationOffset }
         guard silent.count + ahead >= core.configuration.replicaWriteQuorum else { return true }
         for index in silent {

@@ -6,6 +6,8 @@
 
 struct Failover: Sendable {
     private var election = Election()
+    private var candidacy = Candidacy()
+    var eligibility = Eligibility()
     private(set) var manualFailover: ManualFailover?
     /// The last change of the configuration before which there was no write quorum.
     private var lackedQuorumAt: Instant?
@@ -32,6 +34,11 @@ struct Failover: Sendable {
     }
 
     mutating func noteLackOfQuorum(at time: Instant) { lackedQuorumAt = time }
+
+    mutating func remove(_ member: NodeIndex) {
+        candidacy.remove(member)
+        eligibility.remove(member)
+    }
 
     mutating func reset() { lackedQuorumAt = nil }
 
@@ -80,13 +87,13 @@ struct Failover: Sendable {
     /// so the other replicas are asked for their positions again.
     private mutating func confirmVictory(over primary: NodeIndex, _ offers: Offers, _ core: inout ClusterCore) -> Bool {
         guard election.basis != nil else { return true }
-        guard Candidacy.countedVoters(election.voters, core).count >= votesNeededFromOthers(offers, core) else {
+        guard candidacy.countedVoters(election.voters, core).count >= votesNeededFromOthers(offers, core) else {
             return false
         }
         guard !isElectionManual, !election.hasMajority else { return true }
         election.hasMajority = true
         core.survey.begin()
-        return Eligibility.hasAllAcknowledgedWrites(of: primary, &core)
+        return eligibility.hasAllAcknowledgedWrites(of: primary, &core)
     }
 
     /// Begins again if the primary's claim or the transfers to this shard have changed since the request. The votes
@@ -128,10 +135,10 @@ struct Failover: Sendable {
             if let obstacle = Election.Obstacle(dataOf: upToDateAt, at: core.now, core.configuration) {
                 return obstacle
             }
-            return Eligibility.hasAllConfirmedChanges(of: primary, &core) ? nil : .missingChanges
+            return eligibility.hasAllConfirmedChanges(of: primary, &core) ? nil : .missingChanges
         }
         if let obstacle = obstacleOfData(toReplacing: primary, core) { return obstacle }
-        return Eligibility.hasAllAcknowledgedWrites(of: primary, &core) ? nil : .missingChanges
+        return eligibility.hasAllAcknowledgedWrites(of: primary, &core) ? nil : .missingChanges
     }
 
     /// Nil if the settings and the age of the data allow an election by a majority.
@@ -192,6 +199,7 @@ struct Failover: Sendable {
 
     /// Counts a vote for this node (AUTH_ACK).
     mutating func receiveVote(from voter: NodeIndex, _ header: BusHeader, _ core: inout ClusterCore) {
+        candidacy.noteVote(of: voter, header)
         guard core.myself.isReplica, core.nodes.isVoter(voter),
             election.addVote(of: core.nodes[voter].id, in: header.currentEpoch)
         else { return }

@@ -6,7 +6,7 @@ extension Lease {
     /// Computes the end of the lease from the contacts, which prove that other primaries have heard from this node, and
     /// asks for new ones in time. Called at every tick, and when this node replaces its primary.
     mutating func renew(_ core: inout ClusterCore) {
-        let former = self
+        let former = (end: end, isHeld: isHeld(at: core.now))
         let terms = leaseTerms(core)
         if update(terms, at: core.now), let terms {
             let voters = core.nodes.indices.filter { $0 != .myself && core.nodes.isVoter($0) }
@@ -14,11 +14,11 @@ extension Lease {
             publish(to: &core.standing)
             // Ask for one spare contact, so that the lease survives when one or two new voters enlarge the majority.
             let asked = voters.filter { !core.mayHaveLostVote($0) }
-            Contacts.request(among: asked, needed: min(terms.contactsNeeded + 1, asked.count), &core)
+            contacts.request(among: asked, needed: min(terms.contactsNeeded + 1, asked.count), &core)
         }
         publish(to: &core.standing)
         if end != former.end { core.add(.renewLease(until: end)) }
-        if core.holdsLease != former.isHeld(at: core.now) || !core.holdsLease { core.schedule(.healthCheck) }
+        if core.holdsLease != former.isHeld || !core.holdsLease { core.schedule(.healthCheck) }
     }
 
     /// The conditions for this node's lease; nil if this node would need no lease even if it owned slots.

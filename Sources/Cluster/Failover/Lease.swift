@@ -17,6 +17,7 @@ struct Lease: Sendable {
         let nodeTimeout: Duration
     }
 
+    var contacts = Contacts()
     /// When the lease ends. Nil if this node needs no lease, for example because it owns no slots or is the only voter.
     private(set) var end: Instant?
     /// Whether this node has held a lease since it began to need one. Only the end of a lease that was held counts as a

@@ -5,6 +5,7 @@ struct HandOver: Sendable {
     private(set) var offers = Offers()
     private(set) var imports = SlotImports()
     private var renewal = Renewal()
+    private var candidacy = Candidacy()
     /// A config epoch that this node shares with another primary, and gives up by a `Renewal`.
     private var collidingEpoch: UInt64?
 
@@ -57,6 +58,8 @@ struct HandOver: Sendable {
         }
         for transfer in record.imports { imports.add(.init(transfer: transfer, isWanted: false, isOffered: false)) }
     }
+
+    mutating func remove(_ member: NodeIndex) { candidacy.remove(member) }
 
     mutating func reset(_ core: inout ClusterCore) {
         (renewal, collidingEpoch) = (Renewal(), nil)
@@ -202,6 +205,7 @@ struct HandOver: Sendable {
 
     /// Counts a vote for this primary (AUTH_ACK).
     mutating func receiveVote(from voter: NodeIndex, _ header: BusHeader, _ core: inout ClusterCore) {
+        candidacy.noteVote(of: voter, header)
         if renewal.addVote(of: core.nodes[voter].id, in: header.currentEpoch) { core.schedule(.handOver) }
     }
 
@@ -277,7 +281,7 @@ struct HandOver: Sendable {
             offers.reportOpenOffers(&core)
             return core.schedule(.pongBroadcast)
         }
-        let voters = Candidacy.countedVoters(attempt.voters, core)
+        let voters = candidacy.countedVoters(attempt.voters, core)
         guard voters.count >= votesNeededForRenewal(core), hasRivalNoQuorum(attempt, &core) else { return }
         win(attempt, by: voters, &lease, &core)
     }

@@ -44,9 +44,9 @@ struct Membership: Sendable {
         }
     }
 
-    func linkConnected(_ id: LinkID, localIP: String, _ core: inout ClusterCore) {
+    func linkConnected(_ id: LinkID, localIP: String, _ secretChange: SecretChange, _ core: inout ClusterCore) {
         guard core.links.contains(id), let index = core.links[id].node else { return }
-        guard SecretChange.checkSecret(of: id, for: index, &core) else { return }
+        guard secretChange.checkSecret(of: id, for: index, &core) else { return }
         core.links[id].isConnected = true
         core.links[id].localIP = localIP
         guard !core.nodes[index].isInHandshake else { return greet(index, on: id, &core) }

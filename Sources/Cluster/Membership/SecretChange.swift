@@ -3,13 +3,18 @@
 // Meanwhile, a link may have the former secret, or none. Only members may use such a link, and only until they have
 // shown the present secret.
 
-enum SecretChange {
+struct SecretChange: Sendable {
+    /// Whether a member has shown the present secret.
+    private var knowsSecret = PerMember(initially: false)
+
+    mutating func remove(_ member: NodeIndex) { knowsSecret.remove(member) }
+
     /// Applies a new secret.
     ///
     /// - Parameter outdated: the links whose other end has not shown it. Those that this node has opened are opened
     ///   again, so that their nodes see the new secret.
-    static func begin(outdating outdated: [LinkID], _ core: inout ClusterCore) {
-        for index in core.nodes.indices { core.nodes[index].knowsSecret = false }
+    mutating func begin(outdating outdated: [LinkID], _ core: inout ClusterCore) {
+        knowsSecret.removeAll()
         for link in core.links.links { core.links[link.id].hasFormerSecret = false }
         for id in outdated where core.links.contains(id) {
             if core.links[id].direction == .outbound {
@@ -21,23 +26,23 @@ enum SecretChange {
     }
 
     /// The number of members that have not shown the present secret.
-    static func membersWithoutSecretCount(_ core: ClusterCore) -> Int {
-        core.nodes.indices.count { $0 != .myself && !core.nodes[$0].isInHandshake && !core.nodes[$0].knowsSecret }
+    func membersWithoutSecretCount(_ core: ClusterCore) -> Int {
+        core.nodes.indices.count { $0 != .myself && !core.nodes[$0].isInHandshake && !knowsSecret[$0] }
     }
 
     /// Whether the link may carry packets from or to `member`, which is nil for a stranger. Closes it if not.
-    static func checkSecret(of id: LinkID, for member: NodeIndex?, _ core: inout ClusterCore) -> Bool {
+    func checkSecret(of id: LinkID, for member: NodeIndex?, _ core: inout ClusterCore) -> Bool {
         guard core.links[id].hasFormerSecret else { return true }
-        if let member, !core.nodes[member].isInHandshake, !core.nodes[member].knowsSecret { return true }
+        if let member, !core.nodes[member].isInHandshake, !knowsSecret[member] { return true }
         core.add(.closeLink(id))
         refuseLink(id, &core)
         return false
     }
 
     /// Records that a member has sent a packet on a link with the present secret.
-    static func noteSecret(of index: NodeIndex, _ core: inout ClusterCore) {
-        guard !core.nodes[index].knowsSecret else { return }
-        core.nodes[index].knowsSecret = true
+    mutating func noteSecret(of index: NodeIndex, _ core: inout ClusterCore) {
+        guard !knowsSecret[index] else { return }
+        knowsSecret[index] = true
         for case let link? in [core.nodes[index].outbound, core.nodes[index].inbound]
         where core.links[link].hasFormerSecret {
             core.closeLink(link)
@@ -45,7 +50,7 @@ enum SecretChange {
     }
 
     /// Counts a link that was closed, because its other end does not have the secret.
-    static func refuseLink(_ id: LinkID, _ core: inout ClusterCore) {
+    func refuseLink(_ id: LinkID, _ core: inout ClusterCore) {
         guard core.links.contains(id) else { return }
         core.outbox.statistics.refusedLinks += 1
         core.warn(about: id, "the other end has not shown the same cluster-secret")

@@ -63,7 +63,7 @@ extension ClusterState {
             core.warn(about: id, "a light \(body.type.name) came before a full message")
             return core.closeLink(id)
         }
-        guard SecretChange.checkSecret(of: id, for: index, &core) else { return }
+        guard secretChange.checkSecret(of: id, for: index, &core) else { return }
         core.nodes[index].bytesReceived = core.now
         switch body {
         case .publish(let publication): PubSub.receive(publication, sharded: false, &core)
@@ -75,11 +75,11 @@ extension ClusterState {
 
     private mutating func receive(_ body: BusBody, from header: BusHeader, on id: LinkID) {
         let sender = Recognition.recognize(header, on: id, &core)
-        guard SecretChange.checkSecret(of: id, for: sender, &core) else { return }
+        guard secretChange.checkSecret(of: id, for: sender, &core) else { return }
         if let sender, !Clones.checkRun(header, of: sender, on: id, &core) { return }
         if header.traits.contains(.extensions) { core.links[id].carriesExtensions = true }
         if let sender {
-            if !core.links[id].hasFormerSecret { SecretChange.noteSecret(of: sender, &core) }
+            if !core.links[id].hasFormerSecret { secretChange.noteSecret(of: sender, &core) }
             if core.links[id].direction == .inbound { core.bind(id, to: sender) }
             if case .pong(let heartbeat) = body, let recollection = Recollection(in: heartbeat) {
                 receive(recollection, with: heartbeat.gossip, from: sender)
@@ -107,7 +107,6 @@ extension ClusterState {
         case .authRequest: if let sender { voter.receiveVoteRequest(from: sender, header, &failover, &handOver, &core) }
         case .authAck:
             guard let sender else { return }
-            core.nodes[sender].epochAtVote = header.configEpoch
             handOver.receiveVote(from: sender, header, &core)
             failover.receiveVote(from: sender, header, &core)
         case .manualFailoverStart: if let sender { failover.receiveManualFailoverStart(from: sender, &core) }
@@ -143,10 +142,7 @@ extension ClusterState {
         core.nodes[index].holdsKeys = header.membership?.flags.contains(.holdsKeys)
         core.nodes[index].sharesState = header.membership?.flags.contains(.sharesState) ?? false
         core.noteOffset(header.replicationOffset, of: index)
-        core.nodes[index].leastOffsetAsPrimary =
-            header.replicaOf == nil
-            ? min(header.replicationOffset, core.nodes[index].leastOffsetAsPrimary ?? .max) : nil
-        if header.flags.contains(.primaryFailed) { core.nodes[index].primaryFailureReportedAt = core.now }
+        failover.eligibility.adopt(header, from: index, at: core.now)
         let reported = header.flags.intersection(.selfReported)
         if core.nodes[index].flags.intersection(.selfReported) != reported {
             core.nodes[index].flags = core.nodes[index].flags.subtracting(.selfReported).union(reported)
@@ -192,7 +188,7 @@ extension ClusterState {
                 adopt(header, from: index)
                 sender = index
             } else if core.nodes[index].id != header.sender {
-                Successors.noteOccupant(header, at: index, &core)
+                Successors.noteOccupant(header, at: index, reentry, &core)
                 return Addresses.loseAddress(of: index, answeredBy: header.sender, &core)
             }
             if type == .pong { receiveAnswer(header, from: index, isMember: sender != nil, wasKnown: isKnown, on: id) }
@@ -264,7 +260,7 @@ extension ClusterState {
             return core.links[id].awaitsRecognition = true
         }
         if wasKnown, header.membership?.addressee != 0 { core.links[id].hasAnswered = true }
-        if header.membership?.addressee == core.myself.id.prefix { core.nodes[index].hasKnownThisNode = true }
+        if header.membership?.addressee == core.myself.id.prefix { reentry.noteRecognition(by: index) }
         if wasKnown { reentry.noteRegard(of: index, in: header, on: id, &core) }
         if let ping = core.nodes[index].pingSent { core.removedNodes.confirm(by: index, pingSent: ping) }
         failureDetector.receivePong(from: index, header, on: id, &core)
@@ -311,8 +307,8 @@ extension ClusterState {
         if let message = RollMessage(message) {
             return RollExchange.receive(message, from: sender, on: link, &lease, &core)
         }
-        if let status = ReplicaStatus(message) { return ReplicaStatus.receive(status, from: sender, on: link, &core) }
-        if let query = ContactQuery(message) { return Contacts.receive(query, from: sender, on: link, &core) }
+        if let status = ReplicaStatus(message) { return statusExchange.receive(status, from: sender, on: link) }
+        if let query = ContactQuery(message) { return lease.contacts.receive(query, from: sender, on: link, &core) }
         forEachService { $0.receive(message, from: sender, on: link, &$1) }
     }
 
@@ -324,7 +320,7 @@ extension ClusterState {
         on link: LinkID
     ) {
         switch (message, header) {
-        case (.terms(let terms), _): core.nodes[sender].electionTerms = terms
+        case (.terms(let terms), _): voter.receive(terms, from: sender)
         case (.openVotes(let votes), _): voter.adopt(votes, &core)
         case (.positionQuestion(let round), _): core.send(.position(core.position, round: round), on: link)
         case (.position(let position, let round), let header?):

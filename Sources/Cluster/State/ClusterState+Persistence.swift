@@ -93,7 +93,7 @@ extension ClusterNode {
             createdAt: now
         )
         if ip.isEmpty { flags.insert(.withoutAddress) }
-        (announcement, hasKnownThisNode) = (entry.announcement, true)
+        announcement = entry.announcement
         if !entry.flags.contains(.replica) { configEpoch = entry.configEpoch }
         if flags.contains(.withoutAddress) { flags.insert(.failed) }
         if flags.contains(.myself) { flags.subtract([.suspected, .failed, .withoutAddress, .handshake]) }

@@ -33,7 +33,7 @@ extension ClusterState {
 
     // MARK: Members and messages
 
-    public var membersWithoutSecretCount: Int { SecretChange.membersWithoutSecretCount(core) }
+    public var membersWithoutSecretCount: Int { secretChange.membersWithoutSecretCount(core) }
 
     public mutating func publish(_ publication: Publication, sharded: Bool, at now: Instant) {
         core.now = now
@@ -72,10 +72,10 @@ extension ClusterState {
     }
 
     public mutating func shareStatus(linkDownTime: Duration?, isAnnounced: Bool) {
-        ReplicaStatus.share(linkDownTime: linkDownTime, isAnnounced: isAnnounced, failover, &core)
+        statusExchange.share(linkDownTime: linkDownTime, isAnnounced: isAnnounced, failover, &core)
     }
 
-    public func sentinelView(at now: Instant) -> SentinelView? { SentinelView.current(at: now, core) }
+    public func sentinelView(at now: Instant) -> SentinelView? { SentinelView.current(at: now, statusExchange, core) }
 
     // MARK: Moving slots
 

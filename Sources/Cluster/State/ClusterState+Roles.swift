@@ -71,8 +71,16 @@ extension ClusterState {
     package mutating func removeMember(_ index: NodeIndex, blockingFor time: Duration? = nil) {
         if let time { core.removedNodes.block(core.nodes[index].id, until: core.now + time) }
         core.removeNode(index)
+        secretChange.remove(index)
         failureDetector.remove(index)
+        lease.contacts.remove(index)
+        voter.remove(index)
+        failover.remove(index)
+        handOver.remove(index)
         replicaMigration.remove(index)
+        restart.remove(index)
+        reentry.remove(index)
+        statusExchange.remove(index)
     }
 
     // MARK: This node

@@ -15,6 +15,7 @@ public struct ClusterState: Sendable {
 
     var membership = Membership()
     var seeds = Seeds()
+    var secretChange = SecretChange()
     var failureDetector = FailureDetector()
     var lease = Lease()
     var voter = Voter()
@@ -24,6 +25,7 @@ public struct ClusterState: Sendable {
     var restart = Restart()
     var reentry = Reentry()
     var readiness = Readiness()
+    var statusExchange = StatusExchange()
     /// The protocols of the floor above. A service is missing here while it runs.
     private var services: [any ClusterService]
 
@@ -70,12 +72,13 @@ public struct ClusterState: Sendable {
         core.now = now
         switch event {
         case .tick: tick()
-        case .linkConnected(let link, let localIP): membership.linkConnected(link, localIP: localIP, &core)
+        case .linkConnected(let link, let localIP):
+            membership.linkConnected(link, localIP: localIP, secretChange, &core)
         case .linkClosed(let link): core.linkClosed(link)
         case .linkOverflowed(let link): core.linkOverflowed(link)
-        case .linkRefused(let link): SecretChange.refuseLink(link, &core)
+        case .linkRefused(let link): secretChange.refuseLink(link, &core)
         case .linkHasFormerSecret(let link): if core.links.contains(link) { core.links[link].hasFormerSecret = true }
-        case .secretChanged(let outdated): SecretChange.begin(outdating: outdated, &core)
+        case .secretChanged(let outdated): secretChange.begin(outdating: outdated, &core)
         case .holdsKeys(let holdsKeys): core.keyReport.holdsKeys = holdsKeys
         case .received(let bytes, let link): receive(bytes, on: link)
         case .configured(let configuration): configure(configuration)
@@ -147,8 +150,8 @@ public struct ClusterState: Sendable {
         Recognition.announceKeys(&core)
         Recollections.tick(&core)
         reentry.tick(&core)
-        Successors.tick(&core)
-        readiness.tick(restart, &core)
+        Successors.tick(reentry, &core)
+        readiness.tick(restart, reentry, &core)
         failover.advanceManualFailover(&core)
         followSuccessor()
         handOver.tick(&core)

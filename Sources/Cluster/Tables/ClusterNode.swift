@@ -1,4 +1,6 @@
 // The record that the local node (“this node”) keeps about one node of the cluster (“the node”).
+//
+// It has the facts that the core or several protocols use. A protocol keeps its own facts in a `PerMember` table.
 
 /// The position of a node in `NodeTable`. It stays the same as long as the node is known.
 public struct NodeIndex: Hashable, Comparable, Sendable {
@@ -8,12 +10,6 @@ public struct NodeIndex: Hashable, Comparable, Sendable {
     public static let myself = NodeIndex(rawValue: 0)
 
     public static func < (left: NodeIndex, right: NodeIndex) -> Bool { left.rawValue < right.rawValue }
-}
-
-/// The last vote for a replica of a certain primary.
-struct Vote: Sendable {
-    let candidate: NodeID
-    let time: Instant
 }
 
 /// A known node: this one, a member of the cluster, or a node in handshake, which has a temporary random id.
@@ -33,8 +29,6 @@ public struct ClusterNode: Sendable {
     /// The primary of a replica, nil if it is not known here.
     public internal(set) var replicaOf: NodeIndex?
     public internal(set) var replicationOffset: UInt64 = 0
-    /// The least offset that the node has announced since it is a primary; nil for a replica.
-    var leastOffsetAsPrimary: UInt64?
 
     package let createdAt: Instant
     /// Since when this node has waited for a PONG; nil if it does not wait. A broken outbound link starts the wait too.
@@ -45,16 +39,9 @@ public struct ClusterNode: Sendable {
     package internal(set) var bytesReceived: Instant?
     /// When this node sent the last message that the node has answered. `Lease` is computed from these times.
     var contactedAt: Instant?
-    /// Whether the node answers a `ContactQuery`, and when an unanswered query was sent.
-    var answersContactQueries = false
-    var contactAsked: Instant?
     /// The node whose gossip has reported the last PONG, nil if this node received the PONG itself.
     var heardThrough: NodeIndex?
     package internal(set) var failedAt: Instant?
-    /// When the node, a replica, last reported that its primary is dead.
-    var primaryFailureReportedAt: Instant?
-    /// The last vote that this node gave to a replica of the node.
-    var vote: Vote?
     var failureReports = FailureReports()
 
     /// The lasting flags in the node's last header; nil before its first packet.
@@ -63,18 +50,12 @@ public struct ClusterNode: Sendable {
     var lacksTransactions = false
     /// The config epoch in which the node has last announced `HandOverFlags.yields`.
     var yieldEpoch: UInt64?
-    /// The terms of the node's next request for votes.
-    var electionTerms: ElectionTerms?
-    /// The node's config epoch when it last voted for this node.
-    var epochAtVote: UInt64?
     /// When this node last gave the node a contact or a vote, on which its lease may rest.
     var backedAt: Instant?
     /// Since when the node has refused contacts to this node because of a rival.
     var knowsRivalSince: Instant?
     /// The node's last message about the voters.
     var rollMessage: RollMessage?
-    /// The node's last report about itself as a replica, for SENTINEL.
-    var lastStatus: ReceivedStatus?
     /// The secret in the node's last heartbeat; nil unless the node runs Redis 8.
     var internalSecret: InternalSecret?
 
@@ -88,20 +69,12 @@ public struct ClusterNode: Sendable {
     var handshakeRetry: HandshakeRetry?
     /// Whether the node has keys; nil if it has not told.
     var holdsKeys: Bool?
-    /// Whether the node has shown this node's present `cluster-secret`.
-    var knowsSecret = false
     /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.
     package internal(set) var sharesState: Bool?
     var presence = Presence()
     package internal(set) var succession = Succession()
-    /// Whether the node has taken this one for a member, in this run or by nodes.conf.
-    var hasKnownThisNode = false
-    /// Whether the node has answered this process as a member. The answer to an anonymous probe does not count.
-    var hasAcceptedThisRun = false
     /// Whether the node has sent its `Recollection`.
     var hasRecollected = false
-    /// Whether this node has counted the node among its shard when it compared its loaded data with theirs.
-    var wasInShardAtStart = false
 
     init(
         id: NodeID,

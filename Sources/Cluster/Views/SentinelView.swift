@@ -45,7 +45,7 @@ public struct SentinelView: Sendable {
 
 extension SentinelView {
     /// Nil while no slot has an owner.
-    static func current(at now: Instant, _ core: ClusterCore) -> SentinelView? {
+    static func current(at now: Instant, _ exchange: StatusExchange, _ core: ClusterCore) -> SentinelView? {
         guard let owner = core.slotOwners.first else { return nil }
         var primary = member(owner, at: now, core)
         // A node that is cut off from the majority may name a primary that the others have replaced.
@@ -67,12 +67,12 @@ extension SentinelView {
         let hasVotes = usable.count { $0 != owner } >= core.nodes.quorum
         return SentinelView(
             primary: primary,
-            replicas: replicas.filter(members.contains).map { replica($0, of: owner, at: now, core) },
+            replicas: replicas.filter(members.contains).map { replica($0, of: owner, at: now, exchange, core) },
             others: members.filter { $0 != .myself }.map { member($0, at: now, core) },
             configEpoch: core.nodes[owner].configEpoch,
             quorum: core.nodes.quorum,
             usableVoterCount: usable.count,
-            obstacle: hasVotes ? obstacle(among: replicas, toReplacing: owner, at: now, core) : .tooFewVoters
+            obstacle: hasVotes ? obstacle(among: replicas, toReplacing: owner, at: now, exchange, core) : .tooFewVoters
         )
     }
 
@@ -88,18 +88,22 @@ extension SentinelView {
         )
     }
 
-    private static func replica(_ index: NodeIndex, of primary: NodeIndex, at now: Instant, _ core: ClusterCore)
-        -> SentinelView.Replica
-    {
+    private static func replica(
+        _ index: NodeIndex,
+        of primary: NodeIndex,
+        at now: Instant,
+        _ exchange: StatusExchange,
+        _ core: ClusterCore
+    ) -> SentinelView.Replica {
         let (node, member) = (core.nodes[index], member(index, at: now, core))
-        let status = member.answers ? ReplicaStatus.status(of: index, following: primary, core) : nil
+        let status = member.answers ? exchange.status(of: index, following: primary, core) : nil
         return SentinelView.Replica(
             member: member,
             followsPrimary: node.replicaOf == primary,
             linkDownTime: status.map { $0.linkDownMilliseconds.map { .milliseconds($0) } } ?? member.silence,
             replicationOffset: status?.position.offset ?? node.replicationOffset,
             mayTakeOver: !node.flags.contains(.noFailover),
-            isAnnounced: node.lastStatus?.status.isAnnounced ?? true
+            isAnnounced: exchange.isAnnounced(index)
         )
     }
 
@@ -108,12 +112,11 @@ extension SentinelView {
         among replicas: [NodeIndex],
         toReplacing primary: NodeIndex,
         at now: Instant,
+        _ exchange: StatusExchange,
         _ core: ClusterCore
-    )
-        -> SentinelView.Obstacle?
-    {
+    ) -> SentinelView.Obstacle? {
         let statuses = replicas.map {
-            member($0, at: now, core).answers ? ReplicaStatus.status(of: $0, following: primary, core) : nil
+            member($0, at: now, core).answers ? exchange.status(of: $0, following: primary, core) : nil
         }
         let candidates = statuses.enumerated().compactMap { place, status in
             status.flatMap { $0.mayStand ? (place: place, status: $0) : nil }

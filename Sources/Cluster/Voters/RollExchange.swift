@@ -17,7 +17,7 @@ enum RollExchange {
             return
         }
         let others = core.nodes.indices.filter { $0 != .myself && core.nodes[$0].wantsToVote == true }
-        Contacts.request(among: others, needed: others.count, &core)
+        lease.contacts.request(among: others, needed: others.count, &core)
     }
 
     static func receive(

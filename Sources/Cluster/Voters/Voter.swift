@@ -18,9 +18,25 @@ private struct VoteRequest: Sendable {
     let terms: ElectionTerms
 }
 
+private struct Vote: Sendable {
+    let candidate: NodeID
+    let time: Instant
+}
+
 struct Voter: Sendable {
     /// A request for votes that only has to wait, for example for the end of a lease.
     private var postponedRequest: VoteRequest?
+    /// For each primary, the last vote that this node gave to one of its replicas.
+    private var lastVotes = PerMember<Vote?>(initially: nil)
+    /// The terms of a member's next request for votes.
+    private var nextTerms = PerMember<ElectionTerms?>(initially: nil)
+
+    mutating func remove(_ member: NodeIndex) {
+        lastVotes.remove(member)
+        nextTerms.remove(member)
+    }
+
+    mutating func reset() { postponedRequest = nil }
 
     /// Answers AUTH_REQUEST, with which a replica asks for a vote to replace its primary. A refused candidate gets no
     /// answer, except an UPDATE if its view of the slots is outdated.
@@ -55,10 +71,10 @@ struct Voter: Sendable {
         vote(for: candidate, on: link, &core)
     }
 
-    private func vote(for candidate: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
+    private mutating func vote(for candidate: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
         core.epochs.lastVote = core.epochs.current
         if let primary = core.nodes[candidate].replicaOf {
-            core.nodes[primary].vote = Vote(candidate: core.nodes[candidate].id, time: core.now)
+            lastVotes[primary] = Vote(candidate: core.nodes[candidate].id, time: core.now)
             core.record(.vote, .myself, candidate)
         }
         core.schedule(.durableSave)
@@ -76,7 +92,7 @@ struct Voter: Sendable {
         if let reason = refusal(inEpochOf: request, core) ?? refusal(ofReplica: candidate, request, core) {
             return reason
         }
-        guard let primary = core.nodes[candidate].replicaOf, let vote = core.nodes[primary].vote,
+        guard let primary = core.nodes[candidate].replicaOf, let vote = lastVotes[primary],
             vote.candidate != core.nodes[candidate].id, mayStillWin(vote, over: primary, core)
         else { return nil }
         return "this node has voted for node \(vote.candidate), which may still win"
@@ -119,6 +135,8 @@ struct Voter: Sendable {
 
     // MARK: Requests with terms
 
+    mutating func receive(_ terms: ElectionTerms, from candidate: NodeIndex) { nextTerms[candidate] = terms }
+
     /// Tries the postponed request again. Called at every tick.
     mutating func tick(_ failover: inout Failover, _ handOver: inout HandOver, _ core: inout ClusterCore) {
         if let request = postponedRequest.take() { answer(request, &failover, &handOver, &core) }
@@ -131,7 +149,7 @@ struct Voter: Sendable {
         _ handOver: inout HandOver,
         _ core: inout ClusterCore
     ) {
-        guard let terms = core.nodes[candidate].electionTerms.take(), terms.epoch == header.currentEpoch else { return }
+        guard let terms = nextTerms[candidate].take(), terms.epoch == header.currentEpoch else { return }
         // A new request ends the candidate's earlier elections.
         core.closeVotes { $0.candidate == header.sender && $0.epoch < terms.epoch && $0.epoch > header.configEpoch }
         answer(VoteRequest(header: header, terms: terms), &failover, &handOver, &core)

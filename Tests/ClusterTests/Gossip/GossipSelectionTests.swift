@@ -24,7 +24,12 @@ private func subjectWithPeers(_ count: Int, configure: (inout ClusterConfigurati
         subject.state.core.setOwner(of: number, to: index)
         let link = subject.state.core.links.open(.outbound, node: index, peerIP: node.ip, localIP: "", at: subject.now)
         subject.state.core.nodes[index].outbound = link
-        subject.state.membership.linkConnected(link, localIP: "10.0.0.1", &subject.state.core)
+        subject.state.membership.linkConnected(
+            link,
+            localIP: "10.0.0.1",
+            subject.state.secretChange,
+            &subject.state.core
+        )
         subject.state.core.nodes[index].pingSent = nil
     }
     subject.settle()

@@ -167,7 +167,7 @@ extension Simulation {
         (state.core.configuration.isBusAuthenticated, state.core.links[link].hasFormerSecret) = (
             isAuthenticated, hasFormerSecret
         )
-        state.core.nodes[sender].knowsSecret = false
+        state.secretChange.remove(sender)
         let entry = SharedEntry(key("app"), value: [1], counter: 1, node: state.nodes[sender].id)
 
         state.handle(.received(SharedMessage.change(number: 1, [entry]).packet, on: link), at: state.core.now)

@@ -111,12 +111,12 @@ import Testing
         let peer = cluster.peers[0]
         let index = try #require(cluster.subject.state.nodes.index(of: peer.id))
         let link = try #require(cluster.subject.node(peer)?.outbound)
-        cluster.subject.state.core.nodes[index].answersContactQueries = true
+        cluster.subject.state.lease.contacts.answersQueries[index] = true
 
         cluster.subject.wait(.seconds(1))
         cluster.subject.wait(.seconds(1))
 
-        #expect(cluster.subject.state.nodes[index].answersContactQueries == false)
+        #expect(cluster.subject.state.lease.contacts.answersQueries[index] == false)
         #expect(!cluster.subject.state.core.links.contains(link) || cluster.subject.state.nodes[index].pingSent != nil)
     }
 

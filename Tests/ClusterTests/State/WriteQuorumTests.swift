@@ -48,7 +48,7 @@ import Testing
 
     @Test func `is no candidate if it lacks changes that the primary had when it was elected`() throws {
         var shard = try shard(siblings: [])
-        shard.subject.state.core.nodes[try #require(shard.myself.replicaOf)].leastOffsetAsPrimary = 101
+        shard.subject.state.failover.eligibility.leastOffsetAsPrimary[try #require(shard.myself.replicaOf)] = 101
         shard.losePrimary()
 
         #expect(timeUntilRequest(&shard) == nil)
