@@ -68,7 +68,7 @@ enum MigrationRules {
                     ranges: ranges,
                     target: target,
                     checksOwnID: core.nodes[index].hasIdentity,
-                    runsRedis8: core.nodes[index].internalSecret != nil,
+                    runsRedis8: core.nodes[index].reported.internalSecret != nil,
                     host: endpoint.ip,
                     port: Int(endpoint.port),
                     tlsPort: Int(endpoint.tlsPort)
@@ -125,7 +125,7 @@ enum MigrationRules {
         let (node, endpoint) = (core.nodes[owner], core.nodes[owner].endpoint)
         return SlotSource(
             id: node.id,
-            kind: node.hasIdentity ? .apus : node.internalSecret.map(SlotSource.Kind.redis) ?? .other,
+            kind: node.hasIdentity ? .apus : node.reported.internalSecret.map(SlotSource.Kind.redis) ?? .other,
             host: endpoint.ip,
             port: Int(endpoint.port),
             tlsPort: Int(endpoint.tlsPort)

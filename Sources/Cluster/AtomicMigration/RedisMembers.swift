@@ -30,9 +30,9 @@ public struct RedisMembers: Sendable {
     public init() {}
 
     init(_ core: ClusterCore) {
-        secrets = core.nodes.indices.compactMap { core.nodes[$0].internalSecret }
+        secrets = core.nodes.indices.compactMap { core.nodes[$0].reported.internalSecret }
         guard !secrets.isEmpty else { return }
         let others = core.nodes.replicas(of: .myself).filter { !core.nodes[$0].hasIdentity }
-        wantNotices = !others.isEmpty && others.allSatisfy { core.nodes[$0].internalSecret != nil }
+        wantNotices = !others.isEmpty && others.allSatisfy { core.nodes[$0].reported.internalSecret != nil }
     }
 }

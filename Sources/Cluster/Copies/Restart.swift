@@ -272,7 +272,9 @@ struct Restart: Sendable {
         let isLate = core.now >= wait.deadline(core.configuration)
         let better = members.first { index in
             guard let other = core.survey.position(of: core.nodes[index].id), other.hasData else { return false }
-            guard wait.hasLoadedKeys && !wait.hasGoneBack || core.nodes[index].holdsKeys != false else { return false }
+            guard wait.hasLoadedKeys && !wait.hasGoneBack || core.nodes[index].reported.holdsKeys != false else {
+                return false
+            }
             return wait.isBlank || other.hasMore(than: own)
         }
         // The autopilot would replace a silent replica, so there the first write must not end the wait for it.
@@ -331,7 +333,7 @@ struct Restart: Sendable {
             return core.survey.position(of: core.nodes[index].id).map { $0.standing != .loading } ?? false
         }
         if answered.contains(where: {
-            core.decidesByMajority ? core.nodes[$0].holdsKeys != false : core.nodes[$0].mayHaveKeys
+            core.decidesByMajority ? core.nodes[$0].reported.holdsKeys != false : core.nodes[$0].mayHaveKeys
         }) {
             wait = RestartWait(rule: .protectsCopies, start: core.now, isBlank: true)
             publish(to: &core.standing)
@@ -345,5 +347,5 @@ struct Restart: Sendable {
 
 extension ClusterNode {
     /// Redis and Valkey do not tell whether they have keys, but they tell their offset.
-    fileprivate var mayHaveKeys: Bool { holdsKeys ?? (replicationOffset > 0) }
+    fileprivate var mayHaveKeys: Bool { reported.holdsKeys ?? (replicationOffset > 0) }
 }

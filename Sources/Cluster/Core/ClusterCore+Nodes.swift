@@ -145,7 +145,7 @@ extension ClusterCore {
         nodes[index].flags.insert(.primary)
         // Its former primary may have voted for a successor of this node, which needs three voters or more.
         if nodes[index].hasMajorityRules, !nodes.roll.namesVoters, nodes.voterCount > 2 {
-            nodes[index].contactedAt = nil
+            nodes[index].leaseTimes.contactedAt = nil
         }
         if let former {
             replicaLeft(former, except: index)

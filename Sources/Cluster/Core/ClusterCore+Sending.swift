@@ -240,7 +240,7 @@ extension ClusterCore {
     var slotUse: SlotUse {
         nodes.indices.reduce(into: SlotUse()) { use, index in
             use.assigned.formUnion(nodes[index].slots)
-            let holdsKeys = index == .myself ? mayHoldKeys : nodes[index].holdsKeys ?? true
+            let holdsKeys = index == .myself ? mayHoldKeys : nodes[index].reported.holdsKeys ?? true
             if holdsKeys { use.withKeys.formUnion(nodes[index].slots) }
         }
     }

@@ -13,8 +13,10 @@ extension ClusterCore {
 
     /// Whether a member is known to count the same voters as this node. Otherwise it gets no vote and no contact.
     func sharesRoll(with index: NodeIndex) -> Bool {
-        guard nodes.roll.namesVoters || nodes[index].handOverFlags?.contains(.hasRoll) == true else { return true }
-        return nodes[index].rollMessage?.roll == nodes.roll
+        guard nodes.roll.namesVoters || nodes[index].reported.handOverFlags?.contains(.hasRoll) == true else {
+            return true
+        }
+        return nodes[index].reported.rollMessage?.roll == nodes.roll
     }
 
     /// Whether another node may have replaced this primary. It would then vote, and give contacts, in its place.
@@ -27,9 +29,9 @@ extension ClusterCore {
 
     /// Records that `node` has heard from this node at `time` or later.
     mutating func noteContact(with node: NodeIndex, at time: Instant) {
-        nodes[node].knowsRivalSince = nil
+        nodes[node].leaseTimes.knowsRivalSince = nil
         guard !mayHaveLostVote(node) else { return }
-        nodes[node].contactedAt = max(time, nodes[node].contactedAt ?? time)
+        nodes[node].leaseTimes.contactedAt = max(time, nodes[node].leaseTimes.contactedAt ?? time)
     }
 
     // MARK: Closing votes

@@ -95,7 +95,7 @@ struct Candidacy: Sendable {
                 return false
             }
             return candidate != core.myself.replicaOf
-                && core.nodes[candidate].backedAt.isAfter(core.now - core.nodeTimeout)
+                && core.nodes[candidate].leaseTimes.backedAt.isAfter(core.now - core.nodeTimeout)
         }
     }
 }

@@ -25,12 +25,14 @@ struct Contacts: Sendable {
         // A query without an answer for an eighth of the node timeout does not count any more: another node is asked.
         let queryLimit = core.now - core.nodeTimeout / 8
         let silent = voters.filter {
-            !core.nodes[$0].contactedAt.isAfter(contactLimit) && !askedAt[$0].isAfter(queryLimit)
+            !core.nodes[$0].leaseTimes.contactedAt.isAfter(contactLimit) && !askedAt[$0].isAfter(queryLimit)
         }
         var missing = needed - voters.count + silent.count { !core.nodes[$0].pingSent.isAfter(queryLimit) }
         guard missing > 0 else { return }
         let never = Instant(milliseconds: .min)
-        let latestFirst = silent.sorted { core.nodes[$0].contactedAt ?? never > core.nodes[$1].contactedAt ?? never }
+        let latestFirst = silent.sorted {
+            core.nodes[$0].leaseTimes.contactedAt ?? never > core.nodes[$1].leaseTimes.contactedAt ?? never
+        }
         for voter in latestFirst where missing > 0 {
             guard let link = core.nodes[voter].outbound, core.links[link].isConnected else { continue }
             guard !queryContact(voter, on: link, &core) else {
@@ -103,7 +105,7 @@ struct Contacts: Sendable {
         else { return false }
         // A replica that votes for itself is a rival of its primary.
         guard index != core.myself.replicaOf || !core.isVoter || !core.mayWinElection else { return false }
-        core.nodes[index].backedAt = core.now
+        core.nodes[index].leaseTimes.backedAt = core.now
         return true
     }
 

@@ -53,7 +53,7 @@ struct Eligibility: Sendable {
     private func hasBestCopy(replacing primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
         let (own, others) = (core.position, core.possibleCopies + [primary])
         core.ask(others)
-        let areKeysLoaded = core.nodes[primary].holdsKeys != false
+        let areKeysLoaded = core.nodes[primary].reported.holdsKeys != false
         // Without keys, a replica is better only if it has seen the deletion of those that the primary has loaded.
         guard own.hasData, core.holdsKeys || areKeysLoaded && own.standing == .intact,
             core.nodes[primary].isFailed || core.survey.position(of: core.nodes[primary].id) != nil
@@ -63,7 +63,9 @@ struct Eligibility: Sendable {
                 return core.nodes[index].isFailed || !core.survey.isNew(at: core.now)
             }
             let isCandidate = index == primary || !core.nodes[index].flags.contains(.noFailover)
-            return !(isCandidate && other.hasMore(than: own) && (areKeysLoaded || core.nodes[index].holdsKeys != false))
+            return
+                !(isCandidate && other.hasMore(than: own)
+                && (areKeysLoaded || core.nodes[index].reported.holdsKeys != false))
         }
     }
 

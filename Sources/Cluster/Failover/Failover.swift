@@ -258,7 +258,7 @@ struct Failover: Sendable {
         OpenSlotTracking.inherit(&core)
         core.epochs.votesSince = core.now
         core.survey.end()
-        for index in core.nodes.indices { core.nodes[index].knowsRivalSince = nil }
+        for index in core.nodes.indices { core.nodes[index].leaseTimes.knowsRivalSince = nil }
         // The former primary may have failed before it could delete the keys of the slots that it has lost.
         let orphaned = core.replication.takeLostSlots().subtracting(core.myself.slots)
         if !orphaned.isEmpty { core.add(.dropKeys(of: orphaned)) }

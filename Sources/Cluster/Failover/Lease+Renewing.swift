@@ -10,7 +10,7 @@ extension Lease {
         let terms = leaseTerms(core)
         if update(terms, at: core.now), let terms {
             let voters = core.nodes.indices.filter { $0 != .myself && core.nodes.isVoter($0) }
-            count(voters.compactMap { core.nodes[$0].contactedAt }, terms, at: core.now)
+            count(voters.compactMap { core.nodes[$0].leaseTimes.contactedAt }, terms, at: core.now)
             publish(to: &core.standing)
             // Ask for one spare contact, so that the lease survives when one or two new voters enlarge the majority.
             let asked = voters.filter { !core.mayHaveLostVote($0) }

@@ -71,8 +71,8 @@ struct FailureDetector: Sendable {
             if let run = header.membership?.run { core.nodes[index].presence.noteAnswer(of: run, toPingAt: sent) }
             if index == core.myself.replicaOf { Successors.noteOffsetOfPrimary(header, pingSent: sent, &core) }
             if !flags.contains(.withholdsLease) { core.noteContact(with: index, at: sent) }
-            core.nodes[index].knowsRivalSince =
-                flags.contains(.knowsRival) ? core.nodes[index].knowsRivalSince ?? core.now : nil
+            core.nodes[index].leaseTimes.knowsRivalSince =
+                flags.contains(.knowsRival) ? core.nodes[index].leaseTimes.knowsRivalSince ?? core.now : nil
         }
         core.nodes[index].pongReceived = core.now
         core.nodes[index].heardThrough = nil

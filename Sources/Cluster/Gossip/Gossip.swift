@@ -97,8 +97,8 @@ enum Gossip {
             }
         }
         // A heartbeat has no extensions until its sender knows that this node understands them.
-        if !extensions.isEmpty, secret != core.nodes[sender].internalSecret {
-            core.nodes[sender].internalSecret = secret
+        if !extensions.isEmpty, secret != core.nodes[sender].reported.internalSecret {
+            core.nodes[sender].reported.internalSecret = secret
             core.schedule(.slotMap)
         }
         if announcement != core.nodes[sender].announcement {

@@ -264,7 +264,7 @@ struct HandOver: Sendable {
         let limit = core.now - core.nodeTimeout
         return core.hasRival(.myself) || collidingEpoch == core.myself.configEpoch || RollAuthor.needsEpoch(core)
             || core.nodes.indices.contains {
-                core.nodes.isVoter($0) && core.nodes[$0].knowsRivalSince ?? core.now < limit
+                core.nodes.isVoter($0) && core.nodes[$0].leaseTimes.knowsRivalSince ?? core.now < limit
             }
     }
 
@@ -335,7 +335,7 @@ struct HandOver: Sendable {
             core.add(.forgetConfirmations)
         }
         (core.nodes[.myself].configEpoch, core.epochs.lastWon) = (attempt.terms.epoch, attempt.terms.epoch)
-        for index in core.nodes.indices { core.nodes[index].knowsRivalSince = nil }
+        for index in core.nodes.indices { core.nodes[index].leaseTimes.knowsRivalSince = nil }
         for voter in voters { core.noteContact(with: voter, at: attempt.requestedAt) }
         Candidacy.take(attempt.terms.transfers, &core)
         offers.cancel(madeBefore: attempt.shownEpoch, &core)

@@ -139,8 +139,8 @@ extension ClusterState {
         core.nodes[index].presence.adopt(header.membership, at: core.now)
         if core.nodes[index].isReplaced { core.schedule(.save) }
         (core.nodes[index].succession.occupant, core.nodes[index].succession.successor) = (nil, nil)
-        core.nodes[index].holdsKeys = header.membership?.flags.contains(.holdsKeys)
-        core.nodes[index].sharesState = header.membership?.flags.contains(.sharesState) ?? false
+        core.nodes[index].reported.holdsKeys = header.membership?.flags.contains(.holdsKeys)
+        core.nodes[index].reported.sharesState = header.membership?.flags.contains(.sharesState) ?? false
         core.noteOffset(header.replicationOffset, of: index)
         failover.eligibility.adopt(header, from: index, at: core.now)
         let reported = header.flags.intersection(.selfReported)
@@ -154,8 +154,8 @@ extension ClusterState {
         adoptEpochs(header, from: index)
         voter.adoptHandOverFlags(header, from: index, &core)
         let lacksTransactions = header.membership?.status.contains(.knowsTransactions) != true
-        if core.nodes[index].lacksTransactions != lacksTransactions {
-            core.nodes[index].lacksTransactions = lacksTransactions
+        if core.nodes[index].reported.lacksTransactions != lacksTransactions {
+            core.nodes[index].reported.lacksTransactions = lacksTransactions
             core.schedule(.slotMap)
         }
         if header.traits.contains(.paused), index == core.myself.replicaOf { failover.primaryPaused(header, &core) }

@@ -37,27 +37,10 @@ public struct ClusterNode: Sendable {
     /// When the last packet came from the node. Any packet counts as a sign of life, because a long message can delay a
     /// PONG for longer than the node timeout.
     package internal(set) var bytesReceived: Instant?
-    /// When this node sent the last message that the node has answered. `Lease` is computed from these times.
-    var contactedAt: Instant?
     /// The node whose gossip has reported the last PONG, nil if this node received the PONG itself.
     var heardThrough: NodeIndex?
     package internal(set) var failedAt: Instant?
     var failureReports = FailureReports()
-
-    /// The lasting flags in the node's last header; nil before its first packet.
-    var handOverFlags: HandOverFlags?
-    /// Whether the node's last header has shown a version without transactions across shards.
-    var lacksTransactions = false
-    /// The config epoch in which the node has last announced `HandOverFlags.yields`.
-    var yieldEpoch: UInt64?
-    /// When this node last gave the node a contact or a vote, on which its lease may rest.
-    var backedAt: Instant?
-    /// Since when the node has refused contacts to this node because of a rival.
-    var knowsRivalSince: Instant?
-    /// The node's last message about the voters.
-    var rollMessage: RollMessage?
-    /// The secret in the node's last heartbeat; nil unless the node runs Redis 8.
-    var internalSecret: InternalSecret?
 
     /// The link that this node opened to the other one, even while the link is being opened.
     package internal(set) var outbound: LinkID?
@@ -67,10 +50,9 @@ public struct ClusterNode: Sendable {
     /// Nil unless the node is in handshake.
     var handshake: Handshake?
     var handshakeRetry: HandshakeRetry?
-    /// Whether the node has keys; nil if it has not told.
-    var holdsKeys: Bool?
-    /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.
-    package internal(set) var sharesState: Bool?
+
+    package internal(set) var reported = SelfReport()
+    var leaseTimes = LeaseTimes()
     var presence = Presence()
     package internal(set) var succession = Succession()
     /// Whether the node has sent its `Recollection`.
@@ -107,15 +89,15 @@ public struct ClusterNode: Sendable {
     package var isReplaced: Bool { succession.successor != nil }
 
     /// Whether the node is known to follow the rules of docs/internals/membership.md.
-    var hasIdentity: Bool { holdsKeys != nil }
+    var hasIdentity: Bool { reported.holdsKeys != nil }
     /// Whether the node is known to follow the rules of docs/internals/hand-over.md.
-    package var hasMajorityRules: Bool { handOverFlags?.contains(.isCapable) == true }
+    package var hasMajorityRules: Bool { reported.handOverFlags?.contains(.isCapable) == true }
     /// Whether the node is known to lack these rules, as Redis and Valkey do.
-    package var lacksMajorityRules: Bool { handOverFlags == [] }
+    package var lacksMajorityRules: Bool { reported.handOverFlags == [] }
     /// Whether the node has offered its role in its present epoch, because it may have lost changes.
-    package var yields: Bool { handOverFlags?.contains(.yields) == true && yieldEpoch == configEpoch }
+    package var yields: Bool { reported.handOverFlags?.contains(.yields) == true && reported.yieldEpoch == configEpoch }
     /// Whether the node offers to be on the `VoterRoll`; nil before its first packet.
-    var wantsToVote: Bool? { handOverFlags?.contains(.wantsToVote) }
+    var wantsToVote: Bool? { reported.handOverFlags?.contains(.wantsToVote) }
     /// Whether the node is a primary with slots. These are the voters, unless a `VoterRoll` names others.
     public var isVotingPrimary: Bool { isPrimary && !slots.isEmpty }
 

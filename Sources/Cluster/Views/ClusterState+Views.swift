@@ -51,7 +51,7 @@ extension ClusterState {
 
     /// The address of a member that would lose the records of transactions across shards.
     var memberWithoutTransactions: String? {
-        core.nodes.indices.first { core.nodes[$0].lacksTransactions }.map(core.address)
+        core.nodes.indices.first { core.nodes[$0].reported.lacksTransactions }.map(core.address)
     }
 
     /// The number of slots with a known owner.

@@ -35,7 +35,9 @@ enum RollAuthor {
             return []
         }
         let confirmation = RollMessage(roll: core.nodes.roll, isQuestion: false, results: results)
-        let confirmed = core.nodes.indices.filter { $0 == .myself || core.nodes[$0].rollMessage == confirmation }
+        let confirmed = core.nodes.indices.filter {
+            $0 == .myself || core.nodes[$0].reported.rollMessage == confirmation
+        }
         let names = Set(confirmed.map { core.nodes[$0].id })
         func hasMajority(_ list: [NodeID]) -> Bool {
             let voters = list.isEmpty ? owners(core).map { core.nodes[$0].id } : list
@@ -46,7 +48,7 @@ enum RollAuthor {
             guard !core.nodes.roll.voters.contains(id), let index = core.nodes.index(of: id), index != .myself else {
                 return true
             }
-            let hasContact = core.nodes[index].contactedAt.isAfter(core.now - core.nodeTimeout * 3 / 4)
+            let hasContact = core.nodes[index].leaseTimes.contactedAt.isAfter(core.now - core.nodeTimeout * 3 / 4)
             return names.contains(id) && (hasContact || !core.configuration.hasLeases)
         }
         guard hasMajority(core.nodes.roll.voters),

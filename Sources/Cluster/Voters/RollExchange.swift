@@ -30,7 +30,7 @@ enum RollExchange {
         // A node that has lost its secret in a restart must still learn that the roll has ended.
         guard core.configuration.isBusAuthenticated || core.nodes.roll != VoterRoll(), !core.links[link].hasFormerSecret
         else { return }
-        core.nodes[sender].rollMessage = message
+        core.nodes[sender].reported.rollMessage = message
         if message.roll > core.nodes.roll { adopt(message.roll, &lease, &core) }
         guard message.isQuestion else { return }
         // The author relies on the results in the answer.
@@ -58,7 +58,7 @@ enum RollExchange {
             // Former voters may have promised leases that this node does not know of.
             core.epochs.votesSince = core.now
             // New voters may have answered this node before they knew of its successor.
-            if !core.holdsLease { for index in core.nodes.indices { core.nodes[index].contactedAt = nil } }
+            if !core.holdsLease { for index in core.nodes.indices { core.nodes[index].leaseTimes.contactedAt = nil } }
         }
         if roll.namesVoters != core.nodes.roll.namesVoters { core.schedule(.pongBroadcast) }
         core.nodes.roll = roll

@@ -187,7 +187,7 @@ struct Voter: Sendable {
         core.openVotes.add(
             OpenVote(epoch: terms.epoch, candidate: header.sender, shard: terms.shard, transfers: terms.transfers)
         )
-        core.nodes[candidate].backedAt = core.now
+        core.nodes[candidate].leaseTimes.backedAt = core.now
         vote(for: candidate, on: link, &core)
     }
 
@@ -255,15 +255,18 @@ struct Voter: Sendable {
         let isCapable = header.handOver.contains(.isCapable)
         let flags = isCapable ? header.handOver.intersection([.isCapable, .yields, .hasRoll, .wantsToVote]) : []
         // A member that was reset has lost its roll.
-        if !flags.contains(.hasRoll), core.nodes[index].rollMessage?.roll.namesVoters == true {
-            core.nodes[index].rollMessage = nil
+        if !flags.contains(.hasRoll), core.nodes[index].reported.rollMessage?.roll.namesVoters == true {
+            core.nodes[index].reported.rollMessage = nil
         }
-        if core.nodes[index].handOverFlags != flags, index == core.myself.replicaOf { core.schedule(.election) }
+        if core.nodes[index].reported.handOverFlags != flags, index == core.myself.replicaOf {
+            core.schedule(.election)
+        }
         // The map lists the members, and tells whether all are Apus.
-        let isNews = core.configuration.allowsCrossSlot || core.nodes[index].handOverFlags?.isEmpty != flags.isEmpty
-        if isNews, core.nodes[index].handOverFlags != flags { core.schedule(.slotMap) }
-        core.nodes[index].handOverFlags = flags
-        if flags.contains(.yields) { core.nodes[index].yieldEpoch = header.configEpoch }
+        let isNews =
+            core.configuration.allowsCrossSlot || core.nodes[index].reported.handOverFlags?.isEmpty != flags.isEmpty
+        if isNews, core.nodes[index].reported.handOverFlags != flags { core.schedule(.slotMap) }
+        core.nodes[index].reported.handOverFlags = flags
+        if flags.contains(.yields) { core.nodes[index].reported.yieldEpoch = header.configEpoch }
         if isCapable, !header.handOver.contains(.isCandidate) { noteEndOfCandidacy(header, of: index, &core) }
     }
 }

@@ -73,7 +73,9 @@ struct Sharing: ClusterService {
             throw SharingRefusal(reason: "CLUSTER EVERYWHERE needs cluster-secret or tls-cluster.")
         }
         guard !state.isForgotten else { throw SharingRefusal(reason: "The cluster has forgotten this node.") }
-        guard let other = state.nodes.indices.first(where: { state.nodes[$0].sharesState == false }) else { return }
+        guard let other = state.nodes.indices.first(where: { state.nodes[$0].reported.sharesState == false }) else {
+            return
+        }
         throw SharingRefusal(
             reason:
                 "CLUSTER EVERYWHERE needs members that all understand it, and \(state.core.address(of: other)) "
@@ -310,7 +312,9 @@ struct Sharing: ClusterService {
 
     /// Returns the link on which a member accepts messages about shared entries; nil if there is none yet.
     private func prepareLink(to index: NodeIndex, _ core: inout ClusterCore) -> LinkID? {
-        guard core.nodes[index].sharesState == true, let link = core.answeredLink(to: index) else { return nil }
+        guard core.nodes[index].reported.sharesState == true, let link = core.answeredLink(to: index) else {
+            return nil
+        }
         return isTrusted(link, core) ? link : nil
     }
 

@@ -124,7 +124,7 @@ import Testing
         var cluster = try serving()
         let index = try #require(cluster.subject.state.nodes.index(of: cluster.peers[0].id))
         let link = try #require(cluster.subject.state.nodes[index].outbound)
-        let before = cluster.subject.state.nodes[index].contactedAt
+        let before = cluster.subject.state.nodes[index].leaseTimes.contactedAt
         let now = cluster.subject.now.milliseconds
 
         reply(to: ContactQuery(.question, askedAt: now + 1), on: link, in: &cluster)
@@ -132,8 +132,8 @@ import Testing
         reply(to: ContactQuery(.question, askedAt: .min), on: link, in: &cluster)
         reply(to: ContactQuery(.question, askedAt: now), on: cluster.inbound[0], in: &cluster)
 
-        #expect(cluster.subject.state.nodes[index].contactedAt == before)
+        #expect(cluster.subject.state.nodes[index].leaseTimes.contactedAt == before)
         reply(to: ContactQuery(.question, askedAt: now), on: link, in: &cluster)
-        #expect(cluster.subject.state.nodes[index].contactedAt == cluster.subject.now)
+        #expect(cluster.subject.state.nodes[index].leaseTimes.contactedAt == cluster.subject.now)
     }
 }

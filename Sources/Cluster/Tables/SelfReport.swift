@@ -1,0 +1,18 @@
+// The facts that a node has told about itself, beyond its address, role and slots. They are not saved.
+
+package struct SelfReport: Sendable {
+    /// The lasting flags in the node's last header; nil before its first packet.
+    var handOverFlags: HandOverFlags?
+    /// The config epoch in which the node has last announced `HandOverFlags.yields`.
+    var yieldEpoch: UInt64?
+    /// Whether the node's last header has shown a version without transactions across shards.
+    var lacksTransactions = false
+    /// Whether the node has keys; nil if it has not told.
+    var holdsKeys: Bool?
+    /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.
+    package internal(set) var sharesState: Bool?
+    /// The node's last message about the voters.
+    var rollMessage: RollMessage?
+    /// The secret in the node's last heartbeat; nil unless the node runs Redis 8.
+    var internalSecret: InternalSecret?
+}
