@@ -171,7 +171,7 @@ let package = Package(
         .testTarget(
             name: "FeatureTests",
             dependencies: modules(
-                features + ["Cluster", "Inquiries", "Keyspace", "Persistence", "Protocol", "Search"]
+                features + ["Cluster", "Commands", "Inquiries", "Keyspace", "Persistence", "Protocol", "Search"]
             ),
             swiftSettings: rules
         ),

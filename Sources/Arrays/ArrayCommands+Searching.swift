@@ -62,29 +62,30 @@ private struct Request {
     private(set) var ignoresCase = false
 
     init(_ call: Call) throws(CommandError) {
-        var index = 4
-        while index < call.arguments.count {
-            let (word, hasValue) = (call.arguments[index], index + 1 < call.arguments.count)
-            if hasValue, let kind = Predicate.Kind.allCases.first(where: { word.isWord($0.rawValue) }) {
-                index += 1
+        var options = OptionReader(call, from: 4)
+        while let word = options.next {
+            if let kind = Predicate.Kind.allCases.first(where: { word.isWord($0.rawValue) }) {
+                options.skip()
+                let operand = try options.word(orThrow: .syntax)
                 guard predicates.count < 250 else { throw .text("ERR too many predicates, maximum is 250") }
-                guard kind != .re || call.arguments[index].count <= 2048 else {
+                guard kind != .re || operand.count <= 2048 else {
                     throw .text("ERR regular expression is too long, maximum is 2048 bytes")
                 }
-                predicates.append((kind, call.arguments[index]))
-            } else if hasValue, word.isWord("LIMIT") {
-                index += 1
-                limit = try call.limit(index)
-            } else if word.isWord("AND") || word.isWord("OR") {
-                needsAll = word.isWord("AND")
-            } else if word.isWord("WITHVALUES") {
+                predicates.append((kind, operand))
+            } else if options.take(beforeValue: "LIMIT") {
+                limit = try call.limit(options.index)
+                options.skip()
+            } else if options.take("AND") {
+                needsAll = true
+            } else if options.take("OR") {
+                needsAll = false
+            } else if options.take("WITHVALUES") {
                 hasValues = true
-            } else if word.isWord("NOCASE") {
+            } else if options.take("NOCASE") {
                 ignoresCase = true
             } else {
                 throw .syntax
             }
-            index += 1
         }
         guard !predicates.isEmpty else { throw .syntax }
     }

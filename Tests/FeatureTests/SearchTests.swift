@@ -1,5 +1,6 @@
 // The parts of search that read bytes from files, other nodes and clients, with mutated input.
 
+import ApusCommands
 import ApusInquiries
 import ApusKeyspace
 import ApusPersistence
@@ -12,8 +13,7 @@ import Testing
 private func words(_ line: String) -> [[UInt8]] { line.split(separator: " ").map { Array($0.utf8) } }
 
 private func definition(_ words: [[UInt8]]) throws -> Definition {
-    var reader = WordReader(words)
-    return try Definition(&reader)
+    try OptionReader.reading(words) { try Definition(&$0) }
 }
 
 private let sample = words(

@@ -36,29 +36,27 @@ extension JSONCommands {
     )
 
     private static func layoutAndPaths(_ call: Call) throws(JSONError) -> (Layout, [Path]) {
-        var (layout, paths, pathByteCount, index) = (Layout(), [Path](), 0, 2)
+        var (layout, paths, pathByteCount) = (Layout(), [Path](), 0)
+        var options = OptionReader(call, from: 2)
         func takeValue() throws(JSONError) -> [UInt8] {
-            index += 1
-            guard index < call.arguments.count else { throw .command(.wrongArity) }
-            return call.arguments[index].array
+            guard let value = options.word() else { throw .command(.wrongArity) }
+            return value.array
         }
-        while index < call.arguments.count {
-            let word = call.arguments[index]
-            if word.isWord("INDENT") {
+        while !options.isAtEnd {
+            if options.take("INDENT") {
                 layout.indent = try takeValue()
-            } else if word.isWord("NEWLINE") {
+            } else if options.take("NEWLINE") {
                 layout.newline = try takeValue()
-            } else if word.isWord("SPACE") {
+            } else if options.take("SPACE") {
                 layout.space = try takeValue()
-            } else if word.isWord("FORMAT") {
+            } else if options.take("FORMAT") {
                 throw .text("ERR the option FORMAT is not supported")
-            } else if !word.isWord("NOESCAPE") {
+            } else if !options.take("NOESCAPE"), let word = options.word() {
                 pathByteCount += word.count
                 guard pathByteCount <= PathParser.greatestByteCount else { throw .text("ERR paths have at most 1 MB") }
                 try call.prepare(forSteps: pathByteCount)
                 paths.append(try Path(word))
             }
-            index += 1
         }
         return (layout, paths)
     }

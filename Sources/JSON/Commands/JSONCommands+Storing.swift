@@ -31,19 +31,19 @@ extension JSONCommands {
 
     /// FPHA lets Redis round the numbers of arrays to save memory. Here they keep all digits.
     private static func setCondition(_ call: Call) throws(JSONError) -> Editor.Condition {
-        var (condition, index) = (Editor.Condition.always, 4)
-        while index < call.arguments.count {
-            let word = call.arguments[index]
-            if condition == .always, word.isWord("NX") || word.isWord("XX") {
-                condition = word.isWord("NX") ? .ifMissing : .ifPresent
-            } else if word.isWord("FPHA"), index + 1 < call.arguments.count,
-                ["FP16", "BF16", "FP32", "FP64"].contains(call.arguments[index + 1].text.uppercased())
-            {
-                index += 1
+        var condition = Editor.Condition.always
+        var options = OptionReader(call, from: 4)
+        while !options.isAtEnd {
+            if condition == .always, options.take("NX") {
+                condition = .ifMissing
+            } else if condition == .always, options.take("XX") {
+                condition = .ifPresent
             } else {
-                throw .command(.syntax)
+                let precisions: [StaticString] = ["FP16", "BF16", "FP32", "FP64"]
+                guard options.take("FPHA"), precisions.contains(where: { options.take($0) }) else {
+                    throw .command(.syntax)
+                }
             }
-            index += 1
         }
         return condition
     }

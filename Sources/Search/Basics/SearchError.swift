@@ -9,6 +9,9 @@ extension TextError {
     static func badArguments(for name: String, _ reason: String) -> Self {
         Self("Bad arguments for \(name): \(reason)")
     }
+    static func missingArgument(for name: String) -> Self {
+        badArguments(for: name, "Expected an argument, but none provided")
+    }
     static func unknownArgument(_ word: [UInt8]) -> Self { Self("Unknown argument `\(word.shown)`") }
 
     static let unknownIndex = Self("Unknown Index name")

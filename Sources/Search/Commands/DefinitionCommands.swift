@@ -11,7 +11,7 @@ internal import ApusProtocol
 enum DefinitionCommands {
     private typealias Change = @Sendable (inout Definitions) throws -> Void
     /// Reads the arguments. `isLenient` is true if a change that was made already is no error.
-    private typealias Parser = @Sendable (inout WordReader, _ isLenient: Bool) throws -> Change
+    private typealias Parser = @Sendable (inout OptionReader, _ isLenient: Bool) throws -> Change
 
     private static let indexLimit = 4096
 
@@ -91,7 +91,7 @@ enum DefinitionCommands {
                 scope: .everything,
                 syntax: syntax,
                 Command.reportingErrors { call in
-                    var words = WordReader(call.arguments.arrays, from: 1)
+                    var words = OptionReader(call, from: 1)
                     guard call.database == 0 || !grows else { throw SearchError("Cannot create index on db != 0") }
                     // An index that no query could use is refused.
                     if grows, try sharingHost(call) == nil { _ = try Inquiry.isNeeded(forSearch: call) }
@@ -161,10 +161,11 @@ enum DefinitionCommands {
         let name = try words.word(for: "FT.ALTER")
         _ = words.take("SKIPINITIALSCAN")
         guard words.take("SCHEMA"), words.take("ADD") else { throw SearchError("ALTER must be followed by SCHEMA ADD") }
-        return { [words] definitions in
+        let fields = words.remainingWords
+        return { definitions in
             try definitions.edit(name) { definition in
-                var (words, known) = (words, definition.fields)
-                try definition.addFields(&words)
+                let known = definition.fields
+                try OptionReader.reading(fields) { try definition.addFields(&$0) }
                 guard isLenient else { return }
                 definition.fields =
                     known
@@ -174,12 +175,10 @@ enum DefinitionCommands {
     }
 
     private static let addAlias: Parser = { words, isLenient in
-        let (alias, update) = (words, try updateAlias(&words, isLenient))
+        let alias = words.next?.array ?? []
+        let update = try updateAlias(&words, isLenient)
         return { definitions in
-            var words = alias
-            guard definitions.owner(ofAlias: try words.word(for: "FT.ALIASADD")) != nil else {
-                return try update(&definitions)
-            }
+            guard definitions.owner(ofAlias: alias) != nil else { return try update(&definitions) }
             if !isLenient { throw SearchError("Alias already exists") }
         }
     }
@@ -242,7 +241,7 @@ enum DefinitionCommands {
     }
 
     private static func drop(_ call: Call, isLenient: Bool) throws {
-        var words = WordReader(call.arguments.arrays, from: 2)
+        var words = OptionReader(call, from: 2)
         let deletesKeys = words.take("DD")
         // Redis adds this word for its replicas, and sends them the removals of the keys.
         _ = words.take("_FORCEKEEPDOCS")

@@ -49,7 +49,7 @@ enum DocumentCommands {
         since: "1.0.0",
         syntax: "<index> <key:key> [DD]",
         Command.reportingErrors { call in
-            var words = WordReader(call.arguments.arrays, from: 3)
+            var words = OptionReader(call, from: 3)
             _ = words.take("DD")
             guard words.isAtEnd else { throw words.unknownArgument }
             let (schema, key) = (try call.schema(orThrow: .unknownIndex), call.key(2))

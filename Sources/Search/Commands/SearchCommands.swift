@@ -133,7 +133,7 @@ enum SearchCommands {
         scope: .nothing,
         syntax: "action(READ | DEL) <index> <cursor> [COUNT <count>]",
         Command.reportingErrors { call in
-            var words = WordReader(call.arguments.arrays, from: 1)
+            var words = OptionReader(call, from: 1)
             let reads = words.take("READ")
             guard reads || words.take("DEL") else { throw SearchError("Unknown subcommand") }
             words.skip()

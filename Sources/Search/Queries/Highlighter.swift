@@ -1,5 +1,6 @@
 // HIGHLIGHT and SUMMARIZE: marks the words of a query in a text, and cuts the text to the places around them.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
@@ -9,7 +10,7 @@ struct Highlighter {
         var fields: [[UInt8]]?
         var (opening, closing) = (Array<UInt8>("<b>"), Array<UInt8>("</b>"))
 
-        init(_ words: inout WordReader) throws {
+        init(_ words: inout OptionReader) throws {
             if words.take("FIELDS") { fields = try words.list(for: "HIGHLIGHT") }
             if words.take("TAGS") {
                 (opening, closing) = (try words.word(for: "HIGHLIGHT"), try words.word(for: "HIGHLIGHT"))
@@ -25,7 +26,7 @@ struct Highlighter {
         var (fragmentCount, wordCount) = (3, 20)
         var separator = Array<UInt8>("... ")
 
-        init(_ words: inout WordReader) throws {
+        init(_ words: inout OptionReader) throws {
             while true {
                 if words.take("FIELDS") {
                     fields = try words.list(for: "SUMMARIZE")

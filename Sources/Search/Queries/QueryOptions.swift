@@ -1,5 +1,6 @@
 // The options that FT.SEARCH, FT.AGGREGATE and FT.HYBRID have in common, and the settings of FT.CONFIG.
 
+internal import ApusCommands
 internal import ApusInquiries
 
 struct SearchSettings: Equatable {
@@ -44,7 +45,7 @@ struct QueryOptions {
     }
 
     /// Reads one option. Returns false if `option` is none of these.
-    mutating func take(_ option: String, _ words: inout WordReader, _ schema: Schema) throws -> Bool {
+    mutating func take(_ option: String, _ words: inout OptionReader, _ schema: Schema) throws -> Bool {
         switch option {
         case "DIALECT": settings.dialect = try words.integer(for: option, in: 1...4)
         case "TIMEOUT": settings.timeoutMilliseconds = try words.integer(for: option)

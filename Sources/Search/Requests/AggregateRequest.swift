@@ -1,5 +1,6 @@
 // FT.AGGREGATE: the documents of a query as rows, which pass through steps.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
@@ -9,10 +10,10 @@ struct AggregateRequest: Request {
     private let setting: RequestSetting
     private var cursor: (count: Int, idleMilliseconds: Int)?
 
-    init(_ words: inout WordReader, _ setting: RequestSetting) throws {
+    init(_ words: inout OptionReader, _ setting: RequestSetting) throws {
         guard !words.isAtEnd else { throw SearchError("No query string provided") }
         let (schema, text) = (setting.schema, try words.word(for: "FT.AGGREGATE"))
-        var (options, steps, addsScores) = (QueryOptions(setting.settings, schema), [(String, WordReader)](), false)
+        var (options, steps, addsScores) = (QueryOptions(setting.settings, schema), [(String, OptionReader)](), false)
         while !words.isAtEnd {
             let word = try words.word(for: "FT.AGGREGATE")
             if let arguments = try PipelineBuilder.takeStep(word.keyword, &words) {
@@ -45,7 +46,7 @@ struct AggregateRequest: Request {
         (self.plan, self.setting, columns) = (plan, setting, builder.shown)
     }
 
-    private static func cursorOptions(_ words: inout WordReader) throws -> (count: Int, idleMilliseconds: Int) {
+    private static func cursorOptions(_ words: inout OptionReader) throws -> (count: Int, idleMilliseconds: Int) {
         var (count, idle) = (1000, Cursors.greatestIdleMilliseconds)
         while true {
             if words.take("COUNT") {

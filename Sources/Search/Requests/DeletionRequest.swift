@@ -9,7 +9,7 @@ internal import ApusProtocol
 struct DeletionRequest: Request {
     static func error(forUnknownIndex name: [UInt8]) -> SearchError { .unknownIndex }
 
-    init(_ words: inout WordReader, _ setting: RequestSetting) {}
+    init(_ words: inout OptionReader, _ setting: RequestSetting) {}
 
     var changesKeys: Bool { true }
 

@@ -1,5 +1,6 @@
 // FT.HYBRID: one ranking from a query of text and a query of vectors.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 internal import ApusSystem
@@ -21,7 +22,7 @@ struct HybridRequest: Request {
         var filter: [UInt8]?
     }
 
-    init(_ words: inout WordReader, _ setting: RequestSetting) throws {
+    init(_ words: inout OptionReader, _ setting: RequestSetting) throws {
         var (options, schema) = (QueryOptions(setting.settings, setting.schema), setting.schema)
         options.settings.dialect = max(2, options.settings.dialect)
         guard words.take("SEARCH") else { throw SearchError("FT.HYBRID needs SEARCH after the index") }
@@ -34,7 +35,7 @@ struct HybridRequest: Request {
             }
         }
         let similarity = try similarity(&words)
-        var steps: [(keyword: String, arguments: WordReader)] = []
+        var steps: [(keyword: String, arguments: OptionReader)] = []
         while !words.isAtEnd {
             let word = try words.word(for: "FT.HYBRID")
             if let arguments = try PipelineBuilder.takeStep(word.keyword, &words) {
@@ -59,17 +60,17 @@ struct HybridRequest: Request {
         self.plan = plan
     }
 
-    private mutating func takeName(_ words: inout WordReader, of column: Int) throws -> Bool {
+    private mutating func takeName(_ words: inout OptionReader, of column: Int) throws -> Bool {
         guard words.take("YIELD_SCORE_AS") else { return false }
         names[column] = try words.word(for: "YIELD_SCORE_AS")
         return true
     }
 
     /// Reads a count, and so many names and values.
-    private mutating func pairs(_ outer: inout WordReader, for clause: String, column: Int) throws -> [(
+    private mutating func pairs(_ outer: inout OptionReader, for clause: String, column: Int) throws -> [(
         name: String, value: [UInt8]
     )] {
-        var (words, pairs) = (WordReader(try outer.list(for: clause)), [(name: String, value: [UInt8])]())
+        var (words, pairs) = (try outer.group(for: clause), [(name: String, value: [UInt8])]())
         while !words.isAtEnd {
             if try !takeName(&words, of: column) {
                 pairs.append((try words.word(for: clause).keyword, try words.word(for: clause)))
@@ -78,7 +79,7 @@ struct HybridRequest: Request {
         return pairs
     }
 
-    private mutating func similarity(_ words: inout WordReader) throws -> Similarity {
+    private mutating func similarity(_ words: inout OptionReader) throws -> Similarity {
         var similarity = Similarity(field: try words.word(for: "VSIM").withoutMark, vector: try words.word(for: "VSIM"))
         if case let method = words.keyword, method == "KNN" || method == "RANGE" {
             words.skip()
@@ -104,7 +105,7 @@ struct HybridRequest: Request {
         }
     }
 
-    private mutating func readCombination(_ words: inout WordReader) throws {
+    private mutating func readCombination(_ words: inout OptionReader) throws {
         let method = try words.word(for: "COMBINE").keyword
         guard method == "RRF" || method == "LINEAR" else { throw SearchError.unsupported("COMBINE \(method)") }
         var (constant, alpha, beta) = (60.0, 0.3, 0.7)
@@ -152,7 +153,7 @@ struct HybridRequest: Request {
     }
 
     private mutating func pipeline(
-        _ steps: [(keyword: String, arguments: WordReader)],
+        _ steps: [(keyword: String, arguments: OptionReader)],
         _ options: QueryOptions,
         _ schema: Schema
     ) throws -> Plan {

@@ -1,5 +1,6 @@
 // FT.INFO: the definition of an index, and its figures summed over all shards.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -21,7 +22,7 @@ struct InformationRequest: Request {
 
     static func error(forUnknownIndex name: [UInt8]) -> SearchError { SearchError("Unknown index name") }
 
-    init(_ words: inout WordReader, _ setting: RequestSetting) { schema = setting.schema }
+    init(_ words: inout OptionReader, _ setting: RequestSetting) { schema = setting.schema }
 
     var waitsForScan: Bool { false }
 

@@ -1,5 +1,6 @@
 // FT.PROFILE: runs another request, and adds the time and the number of matches of each shard.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 internal import ApusSystem
@@ -9,7 +10,7 @@ struct ProfileRequest: Request {
     private let schema: Schema
     private let startTime = Clock.monotonicNanoseconds()
 
-    init(_ words: inout WordReader, _ setting: RequestSetting) throws {
+    init(_ words: inout OptionReader, _ setting: RequestSetting) throws {
         let type: any Request.Type =
             switch try words.word(for: "FT.PROFILE").keyword {
             case "SEARCH": SearchRequest.self

@@ -1,5 +1,6 @@
 // FT.SEARCH: the best documents of a query, with their fields.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
@@ -29,7 +30,7 @@ struct SearchRequest: Request {
     private let options: Options
     private var columns: [(name: [UInt8], column: Int)] = []
 
-    init(_ words: inout WordReader, _ setting: RequestSetting) throws {
+    init(_ words: inout OptionReader, _ setting: RequestSetting) throws {
         guard !words.isAtEnd else { throw SearchError("No query string provided") }
         let (schema, text) = (setting.schema, try words.word(for: "FT.SEARCH"))
         options = try Self.options(&words, setting)
@@ -49,7 +50,7 @@ struct SearchRequest: Request {
         self.plan = plan
     }
 
-    private static func options(_ words: inout WordReader, _ setting: RequestSetting) throws -> Options {
+    private static func options(_ words: inout OptionReader, _ setting: RequestSetting) throws -> Options {
         var (options, schema) = (Options(query: QueryOptions(setting.settings, setting.schema)), setting.schema)
         func field(ofType type: String, for option: String) throws -> Int {
             let name = try words.word(for: option)
@@ -72,7 +73,7 @@ struct SearchRequest: Request {
             case "PAYLOAD": options.payload = try words.word(for: "PAYLOAD")
             case "HIGHLIGHT": options.highlighter.tags = try Highlighter.Tags(&words)
             case "SUMMARIZE": options.highlighter.summary = try Highlighter.Summary(&words)
-            case "RETURN": options.returned = (options.returned ?? []) + (try returned(try words.list(for: "RETURN")))
+            case "RETURN": options.returned = (options.returned ?? []) + (try returned(&words))
             case "FILTER":
                 let field = try field(ofType: "NUMERIC", for: "FILTER")
                 options.filters.append(
@@ -102,8 +103,8 @@ struct SearchRequest: Request {
         return options
     }
 
-    private static func returned(_ list: [[UInt8]]) throws -> [(property: [UInt8], name: [UInt8])] {
-        var (words, returned) = (WordReader(list), [(property: [UInt8], name: [UInt8])]())
+    private static func returned(_ outer: inout OptionReader) throws -> [(property: [UInt8], name: [UInt8])] {
+        var (words, returned) = (try outer.group(for: "RETURN"), [(property: [UInt8], name: [UInt8])]())
         while !words.isAtEnd {
             let property = try words.word(for: "RETURN")
             returned.append((property, words.take("AS") ? try words.word(for: "AS") : property))

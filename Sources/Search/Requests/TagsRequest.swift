@@ -1,5 +1,6 @@
 // FT.TAGVALS: the tags of a field that at least one document has.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
@@ -8,7 +9,7 @@ struct TagsRequest: Request {
 
     static func error(forUnknownIndex name: [UInt8]) -> SearchError { .unknownIndex }
 
-    init(_ words: inout WordReader, _ setting: RequestSetting) throws {
+    init(_ words: inout OptionReader, _ setting: RequestSetting) throws {
         guard let field = setting.schema.number(ofField: try words.word(for: "FT.TAGVALS")) else {
             throw SearchError("No such field")
         }

@@ -1,5 +1,6 @@
 // Reads the steps of FT.AGGREGATE and FT.HYBRID, and gives each name a column.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
@@ -21,7 +22,7 @@ struct PipelineBuilder {
 
     /// Returns the arguments of the step whose keyword was read, without looking at them. The parameters and the dialect
     /// may follow the steps.
-    static func takeStep(_ keyword: String, _ words: inout WordReader) throws -> WordReader? {
+    static func takeStep(_ keyword: String, _ words: inout OptionReader) throws -> OptionReader? {
         let start = words
         switch keyword {
         case "LOAD": if !words.take("*") { _ = try words.list(for: keyword) }
@@ -43,7 +44,7 @@ struct PipelineBuilder {
         return start
     }
 
-    static func limit(_ words: inout WordReader) throws -> (offset: Int, count: Int) {
+    static func limit(_ words: inout OptionReader) throws -> (offset: Int, count: Int) {
         let (offset, count) = (try words.integer(for: "LIMIT"), try words.integer(for: "LIMIT"))
         guard offset == 0 || count > 0 else { throw SearchError("The `offset` of the LIMIT must be 0 when `num` is 0") }
         return (offset, count)
@@ -81,7 +82,7 @@ struct PipelineBuilder {
 
     // MARK: Steps
 
-    mutating func addStep(_ keyword: String, _ arguments: WordReader) throws {
+    mutating func addStep(_ keyword: String, _ arguments: OptionReader) throws {
         var words = arguments
         guard plan.steps.count < Plan.stepLimit else {
             throw SearchError("ERR A query has at most \(Plan.stepLimit) steps")
@@ -112,10 +113,10 @@ struct PipelineBuilder {
         try ExpressionParser.parse(text, parameters: options.parameters) { try column(named: $0) }
     }
 
-    private mutating func load(_ outer: inout WordReader) throws {
+    private mutating func load(_ outer: inout OptionReader) throws {
         guard !isGrouped else { throw SearchError("LOAD cannot be applied after projectors or reducers") }
         guard !outer.take("*") else { return plan.loadsAll = .beforeSteps }
-        var words = WordReader(try outer.list(for: "LOAD"))
+        var words = try outer.group(for: "LOAD")
         while !words.isAtEnd {
             let property = try words.word(for: "LOAD").withoutMark
             let name = words.take("AS") ? try words.word(for: "AS") : property
@@ -133,8 +134,8 @@ struct PipelineBuilder {
         }
     }
 
-    private mutating func sort(_ outer: inout WordReader) throws {
-        var (words, keys) = (WordReader(try outer.list(for: "SORTBY")), [Step.SortKey]())
+    private mutating func sort(_ outer: inout OptionReader) throws {
+        var (words, keys) = (try outer.group(for: "SORTBY"), [Step.SortKey]())
         while !words.isAtEnd {
             let column = try column(named: try words.word(for: "SORTBY").withoutMark)
             keys.append(.init(column: column, isAscending: words.take("ASC") || !words.take("DESC")))
@@ -148,15 +149,16 @@ struct PipelineBuilder {
         addLimit(offset: offset, count: count)
     }
 
-    private mutating func group(_ words: inout WordReader) throws {
+    private mutating func group(_ words: inout OptionReader) throws {
         var names = try words.list(for: "GROUPBY").map(\.withoutMark)
         let grouped = try names.map { try column(named: $0) }
         var reducers: [Reducer] = []
         while words.take("REDUCE") {
-            let (name, arguments) = (try words.word(for: "REDUCE"), try words.list(for: "REDUCE"))
+            let (name, arguments) = (try words.word(for: "REDUCE"), try words.group(for: "REDUCE"))
             reducers.append(try Reducer(name, arguments) { try column(named: $0) })
             let generated =
-                Array<UInt8>("__generated_alias") + name + arguments.map(\.withoutMark).joined(separator: [0x2C])
+                Array<UInt8>("__generated_alias") + name
+                + arguments.remainingWords.map(\.withoutMark).joined(separator: [0x2C])
             names.append(words.take("AS") ? try words.word(for: "AS") : generated.lowered)
         }
         plan.steps.append(.group(Grouping(columns: grouped, reducers: reducers)))

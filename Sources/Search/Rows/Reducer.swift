@@ -1,5 +1,6 @@
 // The reducers of GROUPBY. Each has a state that shards can merge, so only groups travel to the entry node.
 
+internal import ApusCommands
 internal import ApusInquiries
 
 struct Reducer {
@@ -17,12 +18,12 @@ struct Reducer {
     /// BY of FIRST_VALUE.
     private var order: (column: Int, isAscending: Bool)?
 
-    init(_ name: [UInt8], _ arguments: [[UInt8]], column: ([UInt8]) throws -> Int) throws {
+    init(_ name: [UInt8], _ arguments: OptionReader, column: ([UInt8]) throws -> Int) throws {
         guard let kind = Kind(rawValue: name.keyword) else {
             throw SearchError.unsupported("The reducer \(name.shown)")
         }
         self.kind = kind
-        var words = WordReader(arguments)
+        var words = arguments
         if kind != .count { self.column = try column(try words.word(for: kind.rawValue).withoutMark) }
         switch kind {
         case .quantile:

@@ -7,8 +7,8 @@ internal import ApusProtocol
 
 /// Thread: one at a time.
 protocol Request {
-    /// - Parameter words: the arguments after the name of the index.
-    init(_ words: inout WordReader, _ setting: RequestSetting) throws
+    /// - Parameter words: the arguments after the name of the index. They are valid only during the call.
+    init(_ words: inout OptionReader, _ setting: RequestSetting) throws
 
     static func error(forUnknownIndex name: [UInt8]) -> SearchError
 
@@ -58,12 +58,12 @@ struct Submission: @unchecked Sendable {
     func parse(for schema: Schema, _ settings: SearchSettings, _ cursors: Cursors) throws -> (
         request: any Request, deadline: Int64
     ) {
-        var reader = WordReader(words, from: 2)
-        let request = try type.init(
-            &reader,
-            RequestSetting(schema: schema, settings: settings, cursors: cursors, user: user)
-        )
-        guard reader.isAtEnd else { throw reader.unknownArgument }
+        let setting = RequestSetting(schema: schema, settings: settings, cursors: cursors, user: user)
+        let request = try OptionReader.reading(words, from: 2) { reader in
+            let request = try type.init(&reader, setting)
+            guard reader.isAtEnd else { throw reader.unknownArgument }
+            return request
+        }
         let timeout = (request.plan?.legs.first?.options.settings ?? settings).timeoutMilliseconds
         return (request, timeout == 0 ? .max : startTime + Int64(timeout))
     }

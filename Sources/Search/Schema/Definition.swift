@@ -1,5 +1,6 @@
 // All that clients have said about an index: FT.CREATE, FT.ALTER, its aliases and its synonyms.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
@@ -49,7 +50,7 @@ struct Definition: Equatable {
     }
 
     /// Reads fields up to the end of the words.
-    mutating func addFields(_ words: inout WordReader) throws {
+    mutating func addFields(_ words: inout OptionReader) throws {
         repeat {
             fields.append(try Field(&words, isJSON: isJSON))
         } while !words.isAtEnd && fields.count <= Schema.fieldLimit
@@ -62,7 +63,7 @@ struct Definition: Equatable {
 
 extension Definition {
     /// - Parameter words: the arguments of FT.CREATE.
-    init(_ words: inout WordReader) throws {
+    init(_ words: inout OptionReader) throws {
         self.init(name: try words.word(for: "FT.CREATE"))
         while !words.take("SCHEMA") {
             guard !words.isAtEnd else { throw SearchError("No schema found") }
@@ -72,7 +73,7 @@ extension Definition {
         try addFields(&words)
     }
 
-    private mutating func takeOption(_ words: inout WordReader) throws {
+    private mutating func takeOption(_ words: inout OptionReader) throws {
         let word = try words.word(for: "FT.CREATE")
         let option = word.keyword
         switch option {

@@ -1,5 +1,6 @@
 // One field of an index, as FT.CREATE describes it.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
@@ -62,7 +63,7 @@ struct Field: Equatable {
 }
 
 extension Field {
-    init(_ words: inout WordReader, isJSON: Bool) throws {
+    init(_ words: inout OptionReader, isJSON: Bool) throws {
         identifier = try words.word(for: "SCHEMA")
         name = words.take("AS") ? try words.word(for: "AS") : identifier
         guard !words.isAtEnd else { throw SearchError("Field `\(name.shown)` does not have a type") }
@@ -80,7 +81,7 @@ extension Field {
     }
 
     /// Returns false at a word that is no option of this type. It may be the name of the next field.
-    private mutating func takeOption(_ words: inout WordReader) throws -> Bool {
+    private mutating func takeOption(_ words: inout OptionReader) throws -> Bool {
         switch kind {
         case .text where words.take("WEIGHT"): kind = .text(weight: try words.number(for: "WEIGHT"))
         case .text where words.take("PHONETIC"): throw SearchError.unsupported("PHONETIC")

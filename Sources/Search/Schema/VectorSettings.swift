@@ -1,5 +1,6 @@
 // The options of a VECTOR field, and the forms in which its vectors arrive.
 
+internal import ApusCommands
 internal import ApusInquiries
 internal import ApusJSON
 internal import ApusKeyspace
@@ -90,13 +91,13 @@ extension VectorMeasure.Metric {
 }
 
 extension VectorSettings {
-    init(_ outer: inout WordReader) throws {
+    init(_ outer: inout OptionReader) throws {
         let algorithm = try outer.word(for: "VECTOR").keyword
         guard algorithm != "SVS-VAMANA" else { throw SearchError.unsupported(algorithm) }
         guard algorithm == "FLAT" || algorithm == "HNSW" else {
             throw SearchError.badArguments(for: "vector similarity algorithm", "Unknown argument")
         }
-        var (words, graph) = (WordReader(try outer.list(for: algorithm)), algorithm == "HNSW" ? Graph() : nil)
+        var (words, graph) = (try outer.group(for: algorithm), algorithm == "HNSW" ? Graph() : nil)
         var (element, dimension, metric): (Element?, Int?, VectorMeasure.Metric?) = (nil, nil, nil)
         while !words.isAtEnd {
             let option = try words.word(for: algorithm).keyword

@@ -22,7 +22,7 @@ enum SuggestionCommands {
         complexity: "O(log N) where N is the number of suggestions",
         syntax: "<key:key> <text> <score> [INCR] [PAYLOAD <payload>]",
         Command.reportingErrors { call in
-            var (words, increments, payload) = (WordReader(call.arguments.arrays, from: 4), false, [UInt8]?.none)
+            var (words, increments, payload) = (OptionReader(call, from: 4), false, [UInt8]?.none)
             while !words.isAtEnd {
                 if words.take("INCR") {
                     increments = true
@@ -94,7 +94,7 @@ enum SuggestionCommands {
         complexity: "O(N) where N is the number of suggestions with the prefix, or of all with FUZZY",
         syntax: "<key:key> <prefix> [FUZZY] [WITHSCORES] [WITHPAYLOADS] [MAX <count>]",
         Command.reportingErrors { call in
-            var (words, limit) = (WordReader(call.arguments.arrays, from: 3), 5)
+            var (words, limit) = (OptionReader(call, from: 3), 5)
             var (isFuzzy, showsScores, showsPayloads) = (false, false, false)
             while !words.isAtEnd {
                 switch try words.word(for: "FT.SUGGET") {

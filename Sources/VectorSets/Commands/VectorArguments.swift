@@ -7,42 +7,33 @@ internal import ApusProtocol
 extension Call {
     /// Returns the vector set of the first key, for a command that reads.
     func vectorSet() throws(CommandError) -> Box<VectorSet>? { try readBox(key(1), of: VectorSet.self) }
+}
 
-    /// Reads `FP32 bytes` or `VALUES count number...`, and moves `index` past it.
-    func vector(at index: inout Int) throws(CommandError) -> [Float] {
+extension OptionReader {
+    /// Reads `FP32 bytes` or `VALUES count number...`.
+    mutating func vector(for call: Call) throws(CommandError) -> [Float] {
         let invalid = CommandError.text("ERR invalid vector specification")
-        guard index + 1 < arguments.count else { throw invalid }
         var vector: [Float] = []
-        let (form, second) = (arguments[index], arguments[index + 1])
-        index += 2
-        if form.isWord("FP32") {
-            guard second.count.isMultiple(of: 4), second.count <= 4 * VectorSpace.greatestDimension else {
-                throw invalid
-            }
-            vector = second.floats
-        } else if form.isWord("VALUES"), let count = parseInteger(second).map(Int.init),
-            (0...min(VectorSpace.greatestDimension, arguments.count - index)).contains(count)
-        {
+        if take("FP32") {
+            let bytes = try word(orThrow: invalid)
+            guard bytes.count.isMultiple(of: 4), bytes.count <= 4 * VectorSpace.greatestDimension else { throw invalid }
+            vector = bytes.floats
+        } else if take("VALUES") {
+            let count = try integer(in: 0...Int64(min(VectorSpace.greatestDimension, remainingCount)), orThrow: invalid)
             vector.reserveCapacity(count)
-            for argument in index..<index + count {
-                guard let number = parseDouble(arguments[argument], allowsHexadecimal: true) else { throw invalid }
-                vector.append(Float(number))
-            }
-            index += count
+            for _ in 0..<count { vector.append(Float(try double(allowsHexadecimal: true, orThrow: invalid))) }
         }
         // Redis accepts infinite numbers and NaN, so its replica must.
-        guard !vector.isEmpty, vector.allSatisfy(\.isFinite) || host.isReplaying else { throw invalid }
+        guard !vector.isEmpty, vector.allSatisfy(\.isFinite) || call.host.isReplaying else { throw invalid }
         return vector
     }
 
-    /// Returns an argument as a number from `range`.
-    func number(_ index: Int, in range: ClosedRange<Int>, _ error: StaticString) throws(CommandError) -> Int {
-        let bounds = Int64(range.lowerBound)...Int64(range.upperBound)
-        return try integer(index, in: bounds, orThrow: .text(error), otherwise: .text(error))
+    mutating func number(in range: ClosedRange<Int>, _ error: StaticString) throws(CommandError) -> Int {
+        try integer(in: Int64(range.lowerBound)...Int64(range.upperBound), orThrow: .text(error))
     }
 
-    /// Returns the argument after EF.
-    func breadth(_ index: Int) throws(CommandError) -> Int { try number(index, in: 1...1_000_000, "ERR invalid EF") }
+    /// Reads the value of EF.
+    mutating func breadth() throws(CommandError) -> Int { try number(in: 1...1_000_000, "ERR invalid EF") }
 }
 
 extension VectorSet {

@@ -21,18 +21,18 @@ extension VectorCommands {
             """
     ) { call throws(CommandError) in
         guard let set = try call.vectorSet()?.value else { return call.reply.array(0) }
-        var (index, vector) = (2, [Float]())
-        if call.arguments[2].isWord("ELE") {
-            guard let node = set.labels.node(named: call.arguments[3]) else {
+        var options = OptionReader(call, from: 2)
+        var vector: [Float]
+        let isElement = options.take("ELE")
+        if isElement {
+            guard let node = set.labels.node(named: try options.word(orThrow: .wrongArity)) else {
                 throw .text("ERR element not found in set")
             }
-            (index, vector) = (4, set.space.vector(of: set.index.vectors[node]))
+            vector = set.space.vector(of: set.index.vectors[node])
         } else {
-            vector = try call.vector(at: &index)
+            vector = try options.vector(for: call)
         }
-        if vector.count != set.space.dimension
-            || set.projection?.inputDimension == vector.count && !call.arguments[2].isWord("ELE")
-        {
+        if vector.count != set.space.dimension || set.projection?.inputDimension == vector.count && !isElement {
             guard let projection = set.projection else { return call.reply.error(set.dimensionMismatch(vector.count)) }
             guard projection.inputDimension == vector.count else {
                 return call.reply.error(projection.mismatch(vector.count))
@@ -40,7 +40,7 @@ extension VectorCommands {
             try call.prepareToVisit(projection.work)
             vector = projection.apply(to: vector)
         }
-        let request = try SearchRequest(call, from: index)
+        let request = try SearchRequest(&options)
         var filter: Filter?
         do throws(FilterError) {
             if let text = request.filterText { filter = try Filter(text) }
@@ -65,39 +65,29 @@ private struct SearchRequest {
     private var effort: Int?
     private var (hasScores, hasAttributes, isExact) = (false, false, false)
 
-    init(_ call: Call, from start: Int) throws(CommandError) {
-        var index = start
-        while index < call.arguments.count {
-            let word = call.arguments[index]
-            index += 1
-            if word.isWord("WITHSCORES") {
+    init(_ options: inout OptionReader) throws(CommandError) {
+        while !options.isAtEnd {
+            if options.take("WITHSCORES") {
                 hasScores = true
-            } else if word.isWord("WITHATTRIBS") {
+            } else if options.take("WITHATTRIBS") {
                 hasAttributes = true
-            } else if word.isWord("TRUTH") {
+            } else if options.take("TRUTH") {
                 isExact = true
-            } else if !word.isWord("NOTHREAD") {
-                guard index < call.arguments.count else { throw .text("ERR syntax error in VSIM command") }
-                try readValue(of: word, at: index, call)
-                index += 1
+            } else if options.take(beforeValue: "COUNT") {
+                count = try options.number(in: 1...Int.max, "ERR invalid COUNT")
+            } else if options.take(beforeValue: "EF") {
+                breadth = try options.breadth()
+            } else if options.take(beforeValue: "FILTER-EF") {
+                effort = try options.number(in: 1...Int.max, "ERR invalid FILTER-EF")
+            } else if options.take(beforeValue: "FILTER") {
+                filterText = options.word()
+            } else if options.take(beforeValue: "EPSILON") {
+                let invalid = CommandError.text("ERR invalid EPSILON")
+                epsilon = try options.double(allowsHexadecimal: true, orThrow: invalid)
+                guard epsilon > 0 else { throw invalid }
+            } else if !options.take("NOTHREAD") {
+                throw .text("ERR syntax error in VSIM command")
             }
-        }
-    }
-
-    private mutating func readValue(of option: Bytes, at index: Int, _ call: Call) throws(CommandError) {
-        if option.isWord("COUNT") {
-            count = try call.number(index, in: 1...Int.max, "ERR invalid COUNT")
-        } else if option.isWord("EF") {
-            breadth = try call.breadth(index)
-        } else if option.isWord("FILTER-EF") {
-            effort = try call.number(index, in: 1...Int.max, "ERR invalid FILTER-EF")
-        } else if option.isWord("FILTER") {
-            filterText = call.arguments[index]
-        } else if option.isWord("EPSILON") {
-            epsilon = parseDouble(call.arguments[index], allowsHexadecimal: true) ?? 0
-            guard epsilon > 0 else { throw .text("ERR invalid EPSILON") }
-        } else {
-            throw .text("ERR syntax error in VSIM command")
         }
     }
 

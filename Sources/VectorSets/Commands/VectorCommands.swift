@@ -100,43 +100,38 @@ private struct AddRequest {
     private var linkCount = VectorSet.usualLinkCount
 
     init(_ call: Call) throws(CommandError) {
-        var index = 2
-        if call.arguments[index].isWord("REDUCE") {
-            reducedDimension = try call.number(
-                3,
+        var options = OptionReader(call, from: 2)
+        if options.take("REDUCE") {
+            reducedDimension = try options.number(
                 in: 1...VectorSpace.greatestDimension,
                 "ERR invalid vector specification"
             )
-            index += 2
         }
-        vector = try call.vector(at: &index)
+        vector = try options.vector(for: call)
         guard reducedDimension ?? 0 <= vector.count else { throw .text("ERR invalid vector specification") }
-        guard index < call.arguments.count else { throw .wrongArity }
-        name = call.arguments[index]
-        while case let next = index + 1, next < call.arguments.count { index = try readOption(at: next, call) }
+        name = try options.word(orThrow: .wrongArity)
+        while !options.isAtEnd { try readOption(&options) }
         guard (reducedDimension ?? 0) * vector.count <= Projection.greatestSize || call.host.isReplaying else {
             throw .text("ERR the matrix of REDUCE would have more than 33554432 numbers")
         }
     }
 
-    /// Returns the index of the option's last word.
-    private mutating func readOption(at index: Int, _ call: Call) throws(CommandError) -> Int {
-        let (word, hasValue) = (call.arguments[index], index + 1 < call.arguments.count)
-        if word.isWord("NOQUANT") || word.isWord("Q8") || word.isWord("BIN") {
-            quantization = word.isWord("Q8") ? .int8 : word.isWord("BIN") ? .binary : .none
-            return index
-        } else if word.isWord("CAS") {  // It only chooses a thread in Redis.
-            return index
-        } else if hasValue, word.isWord("EF") {
-            breadth = try call.breadth(index + 1)
-        } else if hasValue, word.isWord("M") {
-            linkCount = try call.number(index + 1, in: VectorSet.linkCounts, "ERR invalid M")
-        } else if hasValue, word.isWord("SETATTR") {
-            attributes = call.arguments[index + 1]
-        } else {
+    private mutating func readOption(_ options: inout OptionReader) throws(CommandError) {
+        if options.take("NOQUANT") {
+            quantization = .none
+        } else if options.take("Q8") {
+            quantization = .int8
+        } else if options.take("BIN") {
+            quantization = .binary
+        } else if options.take(beforeValue: "EF") {
+            breadth = try options.breadth()
+        } else if options.take(beforeValue: "M") {
+            linkCount = try options.number(in: VectorSet.linkCounts, "ERR invalid M")
+        } else if options.take(beforeValue: "SETATTR") {
+            attributes = options.word()
+        } else if !options.take("CAS") {  // It only chooses a thread in Redis.
             throw .text("ERR invalid option after element")
         }
-        return index + 1
     }
 
     /// The error if the set has other options; nil if the element can be added.

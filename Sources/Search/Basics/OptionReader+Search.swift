@@ -1,34 +1,18 @@
-// Reads the arguments of a command one after the other.
+// Reads options with the error texts of search.
 
 internal import ApusCommands
 internal import ApusInquiries
 internal import ApusProtocol
 
-struct WordReader {
-    private let words: [[UInt8]]
-    private var index: Int
-
-    init(_ words: [[UInt8]], from index: Int = 0) { (self.words, self.index) = (words, index) }
-
-    var isAtEnd: Bool { index >= words.count }
+extension OptionReader {
     /// The next word in capitals; empty at the end.
-    var keyword: String { isAtEnd ? "" : words[index].keyword }
-    var unknownArgument: SearchError { .unknownArgument(isAtEnd ? [] : words[index]) }
-
-    mutating func skip() { index += 1 }
-
-    /// Skips the next word if it is `keyword`, in any case.
-    mutating func take(_ keyword: StaticString) -> Bool {
-        guard !isAtEnd, words[index].isWord(keyword) else { return false }
-        index += 1
-        return true
-    }
+    var keyword: String { next?.keyword ?? "" }
+    var unknownArgument: SearchError { .unknownArgument(next?.array ?? []) }
 
     /// - Parameter option: the name that an error shows.
     mutating func word(for option: String) throws -> [UInt8] {
-        guard !isAtEnd else { throw SearchError.badArguments(for: option, "Expected an argument, but none provided") }
-        index += 1
-        return words[index - 1]
+        guard let word = word() else { throw SearchError.missingArgument(for: option) }
+        return word.array
     }
 
     mutating func integer(for option: String, in range: ClosedRange<Int> = 0...Int(Int32.max)) throws -> Int {
@@ -37,27 +21,32 @@ struct WordReader {
 
     mutating func number(for option: String) throws -> Double { try word(for: option).number(for: option) }
 
+    /// Reads a count, and returns a reader of so many words.
+    mutating func group(for option: String) throws -> OptionReader {
+        guard let group = group(count: try integer(for: option)) else { throw SearchError.missingArgument(for: option) }
+        return group
+    }
+
     /// Reads a count, and so many words.
-    mutating func list(for option: String) throws -> [[UInt8]] {
-        let count = try integer(for: option)
-        guard count <= words.count - index else {
-            throw SearchError.badArguments(for: option, "Expected an argument, but none provided")
+    mutating func list(for option: String) throws -> [[UInt8]] { try group(for: option).remainingWords }
+}
+
+extension Bytes {
+    /// The word in capitals, to compare it with the names of options.
+    fileprivate var keyword: String {
+        let length = min(count, 32)
+        return unsafe String(unsafeUninitializedCapacity: length) { buffer in
+            for index in 0..<length {
+                let byte = self[index]
+                unsafe buffer[index] = byte &- 0x61 < 26 ? byte - 0x20 : byte
+            }
+            return length
         }
-        index += count
-        return Array(words[index - count..<index])
     }
 }
 
 extension [UInt8] {
-    /// The word in capitals, to compare it with the names of options.
-    var keyword: String {
-        unsafe String(unsafeUninitializedCapacity: Swift.min(count, 32)) { buffer in
-            for (index, byte) in prefix(32).enumerated() {
-                unsafe buffer[index] = byte &- 0x61 < 26 ? byte - 0x20 : byte
-            }
-            return Swift.min(count, 32)
-        }
-    }
+    var keyword: String { withBytes { $0.keyword } }
 
     /// The name of a property, which may begin with `@`.
     var withoutMark: [UInt8] { first == UInt8(ascii: "@") ? Array(dropFirst()) : self }
