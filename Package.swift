@@ -160,7 +160,7 @@ let package = Package(
             dependencies: modules(["Configuration", "Commands", "Metrics", "NodeCommands"]) + [argumentParser],
             swiftSettings: rules
         ),
-        tests(of: "Protocol"),
+        tests(of: "Protocol", with: "Keyspace"),
         tests(of: "Kernels", with: "Protocol"),
         tests(of: "Keyspace", with: "Protocol"),
         tests(of: "Cluster", with: "Protocol", "Coordination", "Simulator"),

@@ -72,24 +72,25 @@ struct Answer {
 extension [[UInt8]] {
     /// Each string after its length, which has 8 bytes.
     package var packed: [UInt8] {
-        reduce(into: []) { packed, string in
-            for shift in stride(from: 0, to: 64, by: 8) {
-                packed.append(UInt8(truncatingIfNeeded: string.count >> shift))
-            }
-            packed += string
+        var writer = WireWriter(capacity: reduce(0) { $0 + 8 + $1.count })
+        for string in self {
+            writer.fixed(UInt64(string.count), .littleEndian)
+            writer.raw(string)
         }
+        return writer.bytes
     }
 
     package init(packed: [UInt8], leastCount: Int = 0) throws {
-        self = []
-        var offset = 0
-        while packed.count - offset >= 8, case let length = packed.withBytes({ $0.word64(at: offset) }),
-            length <= packed.count - offset - 8
-        {
-            append(Element(packed[offset + 8..<offset + 8 + Int(length)]))
-            offset += 8 + Int(length)
+        let strings = try? WireReader.reading(packed) { reader in
+            var strings: [[UInt8]] = []
+            while !reader.isAtEnd {
+                let count = Int(clamping: try reader.fixed(.littleEndian))
+                strings.append(try reader.raw(count: count).array)
+            }
+            return strings
         }
-        guard offset == packed.count, count >= leastCount else { throw TextError.malformed }
+        guard let strings, strings.count >= leastCount else { throw TextError.malformed }
+        self = strings
     }
 }
 

@@ -111,6 +111,22 @@ private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
 }
 
 @Suite struct `A step of a transaction` {
+    /// These are the formats of version 1.1.0.
+    @Test func `keeps its format`() {
+        let heads: [[UInt8]] = [
+            [0],
+            [1, 0xAC, 2, 7, 2, 1, 0xCD, 0x3B, 5, 0, 0, 0xE8, 7, 100],
+            [3, 0xAC, 2, 7, 5, 1, 0xCD, 0x3B, 1],
+            [2, 0xAC, 2, 7, 0, 1, 1, 0xCD, 0x3B, 0, 255, 255, 255, 255, 255, 255, 255, 255, 127, 0, 100],
+            [1, 0xAC, 2, 7, 0],
+            [4, 0xAC, 2, 7, 5],
+            [5, 0xAC, 2, 7, 1],
+            [6, 0xAC, 2, 7, 0],
+        ]
+
+        for (step, head) in zip(steps, heads) { #expect(Array(step.encode().prefix(head.count)) == head) }
+    }
+
     @Test func `is read as it was written`() throws {
         for step in steps { #expect(try step.encode().withBytes(Step.decode).encode() == step.encode()) }
     }

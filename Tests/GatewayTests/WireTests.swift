@@ -74,6 +74,19 @@ private let replies =
 
     private static func line(of notice: RemoteNotice) -> [UInt8] { Array(notice.encoded.dropFirst().dropLast(2)) }
 
+    /// These are the formats of version 1.1.0.
+    @Test func `keep their formats`() throws {
+        let node = try #require(Self.node)
+        let profile = "*12 $3 ::1 $1 a $1 n $5 alice $4 +get :5 :6 :9 :3 :1 :0 *1 *2 $3 set $5 field"
+        var client = Self.profile
+        client.name = "n".bytes
+        client.rules = "+get".bytes
+
+        #expect(LinkHello(entry: node, owner: node).encoded == "GATEWAY1\(node)\(node)".bytes)
+        #expect(LinkHello.refusal(because: "a") == [2, 0, 0, 0, 0, 2, 0, 0, 0, 0, 97])
+        #expect(client.encoded == profile.resp)
+    }
+
     @Test func `are read as they were written`() throws {
         for notice in Self.notices { #expect(Self.line(of: notice).withBytes { RemoteNotice($0) } == notice) }
         for ending in [CloseReason.killed, .lost(reason: "a b"), .refused(error: "NOPERM")] {

@@ -5,23 +5,16 @@
 //     list     number, so many items       entry     key, version, 0 for a tombstone or 1 and a text
 
 internal import ApusCluster
+internal import ApusProtocol
 
-struct SharedWriter {
-    var bytes: [UInt8] = []
-
-    mutating func write(_ number: UInt64) {
-        for shift in stride(from: 56, through: 0, by: -8) { bytes.append(UInt8(truncatingIfNeeded: number >> shift)) }
-    }
-
-    mutating func write(_ truth: Bool) { bytes.append(truth ? 1 : 0) }
-
+extension WireWriter {
     mutating func write(optional text: [UInt8]?) {
-        write(text != nil)
+        flag(text != nil)
         if let text { write(text: text) }
     }
 
     mutating func write(_ entries: [SharedEntry]) {
-        write(UInt64(entries.count))
+        fixed(UInt64(entries.count), .bigEndian)
         for entry in entries {
             write(entry.key, entry.version)
             write(optional: entry.value)
@@ -29,80 +22,62 @@ struct SharedWriter {
     }
 
     mutating func write(_ versions: [SharedKey: SharedVersion]) {
-        write(UInt64(versions.count))
+        fixed(UInt64(versions.count), .bigEndian)
         for (key, version) in versions.sorted(by: { $0.key < $1.key }) { write(key, version) }
     }
 
     private mutating func write(text: [UInt8]) {
-        write(UInt64(text.count))
-        bytes += text
+        fixed(UInt64(text.count), .bigEndian)
+        raw(text)
     }
 
     private mutating func write(_ key: SharedKey, _ version: SharedVersion) {
-        bytes.append(key.kind.rawValue)
+        byte(key.kind.rawValue)
         write(text: key.name)
-        write(version.counter)
-        version.node.appendDigits(to: &bytes)
-        write(version.checksum)
+        fixed(version.counter, .bigEndian)
+        raw(Array(version.node.description.utf8))
+        fixed(version.checksum, .bigEndian)
     }
 }
 
-/// Checks each length against the remaining bytes, so that a wrong one allocates nothing.
-struct SharedReader {
-    struct Malformed: Error {}
-
-    var rest: ArraySlice<UInt8>
-
-    mutating func number() throws(Malformed) -> UInt64 { try take(8).reduce(0) { $0 << 8 | UInt64($1) } }
-
-    mutating func truth() throws(Malformed) -> Bool {
-        guard let byte = rest.popFirst(), byte <= 1 else { throw Malformed() }
-        return byte == 1
+extension WireReader {
+    mutating func optionalText() throws(MalformedMessage) -> [UInt8]? {
+        try flag() ? try text(upTo: SharedTable.changeByteLimit) : nil
     }
 
-    mutating func optionalText() throws(Malformed) -> [UInt8]? {
-        try truth() ? try text(upTo: SharedTable.changeByteLimit) : nil
-    }
-
-    mutating func entries() throws(Malformed) -> [SharedEntry] {
+    mutating func entries() throws(MalformedMessage) -> [SharedEntry] {
         var entries: [SharedEntry] = []
-        for _ in 0..<(try number()) {
+        for _ in 0..<(try fixed(.bigEndian)) {
             let (key, version) = (try key(), try version())
             let entry = SharedEntry(key, value: try optionalText(), counter: version.counter, node: version.node)
-            guard entry.version == version else { throw Malformed() }
+            guard entry.version == version else { throw MalformedMessage() }
             entries.append(entry)
         }
         return entries
     }
 
-    mutating func versions() throws(Malformed) -> [SharedKey: SharedVersion] {
+    mutating func versions() throws(MalformedMessage) -> [SharedKey: SharedVersion] {
         var versions: [SharedKey: SharedVersion] = [:]
-        for _ in 0..<(try number()) {
+        for _ in 0..<(try fixed(.bigEndian)) {
             let key = try key()
             versions[key] = try version()
         }
         return versions
     }
 
-    private mutating func key() throws(Malformed) -> SharedKey {
-        guard let kind = rest.popFirst() else { throw Malformed() }
+    private mutating func key() throws(MalformedMessage) -> SharedKey {
+        let kind = try byte()
         return SharedKey(SharedKey.Kind(rawValue: kind), try text(upTo: SharedTable.nameByteLimit))
     }
 
-    private mutating func version() throws(Malformed) -> SharedVersion {
-        let counter = try number()
-        guard let node = NodeID(digits: try take(NodeID.textLength)) else { throw Malformed() }
-        return SharedVersion(counter: counter, node: node, checksum: try number())
+    private mutating func version() throws(MalformedMessage) -> SharedVersion {
+        let counter = try fixed(.bigEndian)
+        guard let node = NodeID(digits: try raw(count: NodeID.textLength).array) else { throw MalformedMessage() }
+        return SharedVersion(counter: counter, node: node, checksum: try fixed(.bigEndian))
     }
 
-    private mutating func text(upTo limit: Int) throws(Malformed) -> [UInt8] {
-        guard let count = Int(exactly: try number()), count <= limit else { throw Malformed() }
-        return Array(try take(count))
-    }
-
-    private mutating func take(_ count: Int) throws(Malformed) -> ArraySlice<UInt8> {
-        guard count <= rest.count else { throw Malformed() }
-        defer { rest = rest.dropFirst(count) }
-        return rest.prefix(count)
+    private mutating func text(upTo limit: Int) throws(MalformedMessage) -> [UInt8] {
+        guard let count = Int(exactly: try fixed(.bigEndian)), count <= limit else { throw MalformedMessage() }
+        return try raw(count: count).array
     }
 }

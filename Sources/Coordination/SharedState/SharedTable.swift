@@ -56,19 +56,22 @@ public struct SharedTable: Equatable, Sendable {
     // MARK: The file
 
     public var file: [UInt8] {
-        var writer = SharedWriter(bytes: Self.signature)
+        var writer = WireWriter(after: Self.signature)
         writer.write(entries)
-        writer.write(writer.bytes.withBytes { CRC64.checksum(of: $0) })
+        writer.fixed(writer.bytes.withBytes { CRC64.checksum(of: $0) }, .bigEndian)
         return writer.bytes
     }
 
     /// Nil if the file is damaged, or has another format.
     public init?(file: [UInt8]) {
-        guard file.starts(with: Self.signature) else { return nil }
-        var reader = SharedReader(rest: file[Self.signature.count...])
-        guard let entries = try? reader.entries(), let checksum = try? reader.number(), reader.rest.isEmpty,
-            checksum == Array(file.dropLast(8)).withBytes({ CRC64.checksum(of: $0) })
-        else { return nil }
+        let checksum = Array(file.dropLast(8)).withBytes { CRC64.checksum(of: $0) }
+        let entries = try? WireReader.reading(file) { reader in
+            guard try reader.raw(count: Self.signature.count).array == Self.signature else { throw MalformedMessage() }
+            let entries = try reader.entries()
+            guard try reader.fixed(.bigEndian) == checksum, reader.isAtEnd else { throw MalformedMessage() }
+            return entries
+        }
+        guard let entries else { return nil }
         merge(entries)
     }
 }

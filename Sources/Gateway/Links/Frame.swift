@@ -29,8 +29,6 @@ struct Frame {
         case script
     }
 
-    struct Malformed: Error {}
-
     static let headerByteCount = 9
 
     let kind: Kind
@@ -40,9 +38,9 @@ struct Frame {
     var byteCount: Int { Self.headerByteCount + payload.count }
 
     /// Returns the frame at the start of `bytes`; nil if it is not complete yet.
-    static func first(in bytes: Bytes) throws(Malformed) -> Frame? {
+    static func first(in bytes: Bytes) throws(MalformedMessage) -> Frame? {
         guard bytes.count >= headerByteCount else { return nil }
-        guard let kind = Kind(rawValue: bytes[0]) else { throw Malformed() }
+        guard let kind = Kind(rawValue: bytes[0]) else { throw MalformedMessage() }
         let end = headerByteCount + Int(bytes.word32(at: 5))
         guard end <= bytes.count else { return nil }
         return Frame(kind: kind, stream: bytes.word32(at: 1), payload: bytes[headerByteCount..<end])

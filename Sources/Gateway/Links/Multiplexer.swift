@@ -91,7 +91,7 @@ final class Multiplexer {
     func read() { isReadable = link?.read(findsEnd: isPeerClosed) ?? 0 >= Link.portion }
 
     /// Calls `handle` with each frame that has arrived. It may send frames, but must not flush.
-    func receive(_ handle: (Frame) -> Void) throws(Frame.Malformed) {
+    func receive(_ handle: (Frame) -> Void) throws(MalformedMessage) {
         if let link {
             guard isReadable || link.isClosed else { return }
             read()
@@ -102,7 +102,7 @@ final class Multiplexer {
         }
     }
 
-    private static func forEachFrame(in bytes: Bytes, _ handle: (Frame) -> Void) throws(Frame.Malformed) -> Int {
+    private static func forEachFrame(in bytes: Bytes, _ handle: (Frame) -> Void) throws(MalformedMessage) -> Int {
         var offset = 0
         while let frame = try Frame.first(in: bytes[offset..<bytes.count]) {
             offset += frame.byteCount

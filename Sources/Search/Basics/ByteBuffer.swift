@@ -1,6 +1,5 @@
 // Bytes that only grow, and numbers of variable length in them: seven bits in each byte, the lowest first.
 
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 
@@ -92,34 +91,4 @@ extension Bytes {
     func precedes(key other: Bytes) -> Bool { count == other.count ? precedes(other) : count < other.count }
 
     func starts(with prefix: Bytes) -> Bool { count >= prefix.count && self[0..<prefix.count].isEqual(to: prefix) }
-}
-
-/// Reads bytes that come from a file or from another node.
-struct ByteReader {
-    private let bytes: Bytes
-    private var offset = 0
-
-    static let malformed = SearchError("ERR The data of an index are malformed")
-
-    init(_ bytes: Bytes) { self.bytes = bytes }
-
-    var isAtEnd: Bool { offset == bytes.count }
-
-    mutating func read(_ count: Int) throws -> Bytes {
-        guard count <= bytes.count - offset else { throw Self.malformed }
-        offset += count
-        return bytes[offset - count..<offset]
-    }
-
-    mutating func fixed() throws -> UInt64 { try read(8).word64(at: 0) }
-
-    mutating func varying() throws -> Int {
-        var number = 0
-        for shift in stride(from: 0, to: 63, by: 7) {
-            let byte = try read(1)[0]
-            number |= Int(byte & 0x7F) << shift
-            if byte < 0x80 { return number }
-        }
-        throw Self.malformed
-    }
 }

@@ -1,6 +1,7 @@
 // The errors of search. Those that libraries look for have the texts of Redis.
 
 internal import ApusInquiries
+internal import ApusProtocol
 
 typealias SearchError = TextError
 
@@ -17,6 +18,7 @@ extension TextError {
     static let unknownIndex = Self("Unknown Index name")
     /// No reply: the work starts again on a thread of its own.
     static let takesLong = Self("ERR The query takes long")
+    static let malformedIndex = Self("ERR The data of an index are malformed")
     static let timeout = Self("ERR Timeout limit was reached")
     static let replaced = Self("TRYAGAIN The index or its database was replaced during the query")
     static let otherDefinition = Self("TRYAGAIN A shard lacks this definition of the index")
@@ -29,6 +31,14 @@ extension Result where Failure == SearchError {
         do { self = .success(try body()) } catch {
             self = .failure(error as? SearchError ?? SearchError("ERR \(error)"))
         }
+    }
+}
+
+extension WireReader {
+    /// Lends `body` a reader of a saved graph, or of a message about an index.
+    static func readingIndex<Result>(_ bytes: Bytes, _ body: (inout WireReader) throws -> Result) throws -> Result {
+        var reader = WireReader(bytes)
+        do { return try body(&reader) } catch is MalformedMessage { throw SearchError.malformedIndex }
     }
 }
 

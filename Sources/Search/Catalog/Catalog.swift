@@ -90,7 +90,7 @@ final class Catalog: Sendable {
             do {
                 definitions[name] = try encoded.map { encoded in
                     let definition = try Definition(encoded: encoded)
-                    guard definition.name == name else { throw ByteReader.malformed }
+                    guard definition.name == name else { throw SearchError.malformedIndex }
                     return definition == present[name] ? definition : try Schema(definition).definition
                 }
             } catch {

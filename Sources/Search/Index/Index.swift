@@ -4,6 +4,7 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusVectorSets
@@ -218,7 +219,7 @@ final class Index: @unchecked Sendable {
     ) -> @Sendable () -> VectorStore.Progress {
         { [name = schema.definition.name.shown, records = store.waiting, settings = store.settings] in
             do {
-                guard let graph = SavedGraph(encode()) else { throw ByteReader.malformed }
+                guard let graph = SavedGraph(encode()) else { throw SearchError.malformedIndex }
                 return try graph.restore(records, settings)
             } catch {
                 log("The saved graph of the index '\(name)' is built again: \(error)")

@@ -3,7 +3,7 @@
 //     "graph 1", identity, count, nodes, CRC-64 of all that
 //     node: hash of its vector, level, and for each layer the number of links to earlier nodes and their distances
 //
-// The identity, the hashes and the checksum have 8 bytes, and the other numbers variable length. A node finds its vector
+// The identity, the hashes and the checksum have 8 bytes, and the other numbers are varints. A node finds its vector
 // by the hash. So the graph may be older than the keys: new vectors are linked as usual, and missing ones are left out.
 
 internal import ApusInquiries
@@ -29,21 +29,20 @@ struct SavedGraph {
     }
 
     static func encode(_ graph: VectorGraph, identity: UInt64) -> [UInt8] {
-        let buffer = ByteBuffer()
-        signature.withBytes(buffer.append(_:))
-        buffer.append(fixed: identity)
-        buffer.append(varying: graph.count)
+        var writer = WireWriter(after: signature)
+        writer.fixed(identity, .littleEndian)
+        writer.number(graph.count)
         for node in 0..<graph.count {
-            buffer.append(fixed: Kernels.chosen.xxh3(of: graph[node]))
-            buffer.append(varying: graph.level(of: node))
+            writer.fixed(Kernels.chosen.xxh3(of: graph[node]), .littleEndian)
+            writer.number(graph.level(of: node))
             for level in 0...graph.level(of: node) {
                 let earlier = graph.links(of: node, in: level).filter { $0 < node }
-                buffer.append(varying: earlier.count)
-                for other in earlier { buffer.append(varying: node - other) }
+                writer.number(earlier.count)
+                for other in earlier { writer.number(node - other) }
             }
         }
-        buffer.append(fixed: CRC64.checksum(of: buffer.bytes))
-        return buffer.bytes.array
+        writer.fixed(writer.bytes.withBytes(CRC64.checksum), .littleEndian)
+        return writer.bytes
     }
 
     /// Returns a graph of those `records` that the saved one has. Throws if that is damaged, or has lost a quarter of its
@@ -56,17 +55,18 @@ struct SavedGraph {
         var nodes: [Int?] = []
         try bytes.withBytes { bytes in
             let end = bytes.count - 8
-            guard CRC64.checksum(of: bytes[0..<end]) == bytes.word64(at: end) else { throw ByteReader.malformed }
-            var reader = ByteReader(bytes[Self.signature.count + 8..<end])
-            for _ in 0..<(try reader.varying()) {
-                let label = labels[try reader.fixed()]?.popLast()
-                try read(
-                    &reader,
-                    as: label.flatMap { label in records[label].map { (label, $0) } },
-                    nodes,
-                    into: &progress
-                )
-                nodes.append(label == nil ? nil : progress.added.count - 1)
+            guard CRC64.checksum(of: bytes[0..<end]) == bytes.word64(at: end) else { throw SearchError.malformedIndex }
+            try WireReader.readingIndex(bytes[Self.signature.count + 8..<end]) { reader in
+                for _ in 0..<(try reader.number()) {
+                    let label = labels[try reader.fixed(.littleEndian)]?.popLast()
+                    try read(
+                        &reader,
+                        as: label.flatMap { label in records[label].map { (label, $0) } },
+                        nodes,
+                        into: &progress
+                    )
+                    nodes.append(label == nil ? nil : progress.added.count - 1)
+                }
             }
         }
         let count = progress.added.count
@@ -76,25 +76,25 @@ struct SavedGraph {
     }
 
     private func read(
-        _ reader: inout ByteReader,
+        _ reader: inout WireReader,
         as vector: (label: Int, record: [UInt8])?,
         _ nodes: [Int?],
         into progress: inout VectorStore.Progress
     ) throws {
-        let top = try reader.varying()
+        let top = try reader.number()
         if let (label, record) = vector {
             guard record.withBytes({ progress.linked.graph.restore($0, level: top) }) else {
-                throw ByteReader.malformed
+                throw SearchError.malformedIndex
             }
             progress.linked.noteLast(label)
             progress.added.append(label)
         }
         for level in 0...top {
-            for _ in 0..<(try reader.varying()) {
-                let distance = try reader.varying()
-                guard distance >= 1, distance <= nodes.count else { throw ByteReader.malformed }
+            for _ in 0..<(try reader.number()) {
+                let distance = try reader.number()
+                guard distance >= 1, distance <= nodes.count else { throw SearchError.malformedIndex }
                 guard vector != nil, let other = nodes[nodes.count - distance] else { continue }
-                guard progress.linked.graph.restoreLink(to: other, in: level) else { throw ByteReader.malformed }
+                guard progress.linked.graph.restoreLink(to: other, in: level) else { throw SearchError.malformedIndex }
             }
         }
     }

@@ -101,45 +101,43 @@ enum Value: Hashable, Sendable {
     private static let depthLimit = Plan.stepLimit + 16
 
     var packed: [UInt8] {
-        let buffer = ByteBuffer()
-        pack(into: buffer)
-        return buffer.bytes.array
+        var writer = WireWriter(capacity: 32)
+        pack(into: &writer)
+        return writer.bytes
     }
 
-    private func pack(into buffer: ByteBuffer) {
+    private func pack(into writer: inout WireWriter) {
         switch self {
-        case .missing: buffer.append(byte: 0)
-        case .null: buffer.append(byte: 1)
+        case .missing: writer.byte(0)
+        case .null: writer.byte(1)
         case .number(let number):
-            buffer.append(byte: 2)
-            buffer.append(fixed: (number.isNaN ? .nan : number + 0).bitPattern)
+            writer.byte(2)
+            writer.fixed((number.isNaN ? .nan : number + 0).bitPattern, .littleEndian)
         case .text(let text):
-            buffer.append(byte: 3)
-            buffer.append(varying: text.count)
-            text.withBytes(buffer.append(_:))
+            writer.byte(3)
+            writer.string(text)
         case .list(let elements):
-            buffer.append(byte: 4)
-            buffer.append(varying: elements.count)
-            for element in elements { element.pack(into: buffer) }
+            writer.byte(4)
+            writer.number(elements.count)
+            for element in elements { element.pack(into: &writer) }
         }
     }
 
     init(packed bytes: Bytes) throws {
-        var reader = ByteReader(bytes)
-        try self.init(from: &reader, depth: 0)
+        self = try WireReader.readingIndex(bytes) { try Value(from: &$0, depth: 0) }
     }
 
-    private init(from reader: inout ByteReader, depth: Int) throws {
-        switch try reader.read(1)[0] {
+    private init(from reader: inout WireReader, depth: Int) throws {
+        switch try reader.byte() {
         case 0: self = .missing
         case 1: self = .null
-        case 2: self = .number(Double(bitPattern: try reader.fixed()))
-        case 3: self = .text(try reader.read(try reader.varying()).array)
+        case 2: self = .number(Double(bitPattern: try reader.fixed(.littleEndian)))
+        case 3: self = .text(try reader.string().array)
         case 4 where depth < Self.depthLimit:
             var elements: [Value] = []
-            for _ in 0..<(try reader.varying()) { elements.append(try Value(from: &reader, depth: depth + 1)) }
+            for _ in 0..<(try reader.number()) { elements.append(try Value(from: &reader, depth: depth + 1)) }
             self = .list(elements)
-        default: throw ByteReader.malformed
+        default: throw MalformedMessage()
         }
     }
 

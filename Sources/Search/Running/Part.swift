@@ -1,5 +1,6 @@
 // The messages of a query between nodes: the order of the entry node, and the answer of a shard.
 
+internal import ApusInquiries
 internal import ApusProtocol
 
 struct Order {
@@ -20,10 +21,10 @@ extension Order {
 
     init(packed bytes: [UInt8]) throws {
         let value = try bytes.withBytes(Value.init(packed:))
-        guard let fingerprint = UInt64(value[0].string?.shown ?? "") else { throw ByteReader.malformed }
+        guard let fingerprint = UInt64(value[0].string?.shown ?? "") else { throw SearchError.malformedIndex }
         self.init(fingerprint: fingerprint, settings: SearchSettings(), wantsOnlyStatistics: value[2].isTrue)
         settings.numbers = try SearchSettings.names.enumerated().map { place, setting in
-            guard setting.range.contains(value[1][place].integer) else { throw ByteReader.malformed }
+            guard setting.range.contains(value[1][place].integer) else { throw SearchError.malformedIndex }
             return value[1][place].integer
         }
         statistics = value[3].isAbsent ? nil : Statistics(packed: value[3])

@@ -221,7 +221,7 @@ extension Definition {
                 try skip(1)
                 lacking = "GEOSHAPE"
                 return .geo
-            default: throw ByteReader.malformed
+            default: throw SearchError.malformedIndex
             }
         }
 
@@ -235,7 +235,7 @@ extension Definition {
             guard let element = VectorSettings.Element(rawValue: try number()),
                 case let dimension = try number(in: VectorSettings.dimensions),
                 let metric = VectorMeasure.Metric(rawValue: try number())
-            else { throw ByteReader.malformed }
+            else { throw SearchError.malformedIndex }
             try skip(version < 25 ? 2 : 1)
             var graph: VectorSettings.Graph?
             switch algorithm {
@@ -266,7 +266,7 @@ extension Definition {
         (filter, languageField) = (try reader.optionalText(), try reader.optionalText())
         (scoreField, payloadField) = (try reader.optionalText(), try reader.optionalText())
         score = try reader.double()
-        guard let known = Language(number: try reader.number()) else { throw ByteReader.malformed }
+        guard let known = Language(number: try reader.number()) else { throw SearchError.malformedIndex }
         language = known
         try reader.skip(reader.version >= 24 ? 1 : 0)
         if flags & Flag.stopWords != 0 { stopWords = try reader.list { try $0.string() } }

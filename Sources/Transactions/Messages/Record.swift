@@ -115,12 +115,12 @@ extension Record: WireValue {
 
 extension TransactionID: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (origin, number) = try (reader.word(), reader.word())
+        (origin, number) = try (reader.varint(), reader.varint())
     }
 
     func write(to writer: inout WireWriter) {
-        writer.word(origin)
-        writer.word(number)
+        writer.varint(origin)
+        writer.varint(number)
     }
 }
 

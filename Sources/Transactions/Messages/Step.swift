@@ -197,11 +197,11 @@ extension Step.Commit: WireValue {
 
 extension HomeTerm: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (generation, homeSlot) = try (reader.word(), reader.slot())
+        (generation, homeSlot) = try (reader.varint(), reader.slot())
     }
 
     func write(to writer: inout WireWriter) {
-        writer.word(generation)
+        writer.varint(generation)
         writer.number(homeSlot)
     }
 }

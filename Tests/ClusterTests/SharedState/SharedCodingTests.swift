@@ -83,3 +83,32 @@ import Testing
         }
     }
 }
+
+@Suite struct `A message about shared entries` {
+    /// These are the formats of version 1.1.0.
+    @Test func `keeps its format`() throws {
+        func number(_ number: UInt8) -> [UInt8] { [0, 0, 0, 0, 0, 0, 0, number] }
+        let digits = [UInt8](repeating: UInt8(ascii: "a"), count: 40)
+        let entry = SharedEntry(
+            SharedKey(.user, [7]),
+            value: [8],
+            counter: 5,
+            node: try #require(NodeID(digits: digits))
+        )
+        let checksum: [UInt8] = [0x26, 0xA8, 0x85, 0x72, 0x02, 0x02, 0xD1, 0x71]
+        let keyAndVersion = Array([[1], number(1), [7], number(5), digits, checksum].joined())
+        let entries = Array([number(1), keyAndVersion, [1], number(1), [8]].joined())
+        let formats: [(message: SharedMessage, fields: [[UInt8]])] = [
+            (.change(number: 2, [entry]), [number(2), entries]),
+            (.answer(number: 2, failure: nil), [number(2), [0]]),
+            (.digest(3), [number(3)]),
+            (.request([entry.key: entry.version]), [number(1), keyAndVersion]),
+            (.entries([entry], hasMore: true), [entries, [1]]),
+        ]
+
+        for (type, (message, fields)) in formats.enumerated() {
+            #expect(Int(message.message.type) == type)
+            #expect(message.message.payload == Array(fields.joined()))
+        }
+    }
+}
