@@ -28,6 +28,7 @@ struct DocumentSet {
     mutating func subtract(_ other: DocumentSet) { Kernels.chosen.combine(&words, .andNot, other.words) }
 
     func intersection(_ other: DocumentSet) -> DocumentSet {
+        assert(words.count == other.words.count, "both sets must belong to one segment")
         var result = self
         Kernels.chosen.combine(&result.words, .and, other.words)
         return result

@@ -20,6 +20,7 @@ struct NumberColumn {
 
     /// Documents must come in ascending order.
     mutating func add(_ value: Double, to document: Int) {
+        assert(document >= values.count - 1, "documents must ascend")
         guard values.count <= document else { return others.append((document, value)) }
         while values.count < document { values.append(.nan) }
         values.append(value)
@@ -74,6 +75,7 @@ struct TextColumn {
 
     /// Documents must come in ascending order. Only the first text of each counts.
     mutating func add(_ text: Bytes, to document: Int) {
+        assert(document >= codes.count - 1, "documents must ascend")
         guard codes.count <= document else { return }
         let texts = texts ?? StringIndex()
         while codes.count < document { codes.append(0) }

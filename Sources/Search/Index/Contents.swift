@@ -55,6 +55,7 @@ final class Contents: @unchecked Sendable {
     func set(_ key: Bytes, slot: Int, expiry: Int64?, to extract: Extract?) {
         let hash = StringIndex.hash(of: key)
         let former = remove(key, hash: hash)
+        assert(!contains(key), "a key must have at most one live document")
         lastSerial += 1
         let labels = vectors.isEmpty ? [] : replaceVectors(former, by: extract)
         guard let extract else { return }
@@ -98,6 +99,7 @@ final class Contents: @unchecked Sendable {
     private func count(_ change: Int32, in slot: Int) {
         guard !slotCounts.isEmpty else { return }
         slotCounts[slot] += change
+        assert(slotCounts[slot] >= 0, "a document was removed twice")
         if slotCounts[slot] == 0 {
             occupiedSlots.remove(slot)
         } else if slotCounts[slot] == change {
@@ -116,6 +118,7 @@ final class Contents: @unchecked Sendable {
                 _ = replaceVectors(forget(document, columns), by: nil)
             }
         }
+        assert(slotCounts[slot] == 0, "the count of a slot must match its documents")
     }
 
     func adopt(_ progress: VectorStore.Progress, field: Int) { vectors[field]?.adopt(progress) }
@@ -166,6 +169,8 @@ final class Contents: @unchecked Sendable {
         guard let first = portions.firstIndex(where: { $0.segment === sources[0].segment }) else { return }
         var (merged, start) = (merged, 0)
         for (source, present) in zip(sources, portions[first...]) {
+            assert(present.segment === source.segment, "segments must keep their order during a merge")
+            assert(present.count <= source.count, "a segment cannot gain documents")
             if present.count < source.count {
                 var (lost, ranks) = (source.documents, DocumentSet.Ranks(source.documents))
                 lost.subtract(present.documents)
@@ -173,6 +178,7 @@ final class Contents: @unchecked Sendable {
             }
             start += source.count
         }
+        assert(start == merged.segment.count, "a merge must keep each live document")
         portions.replaceSubrange(first..<first + sources.count, with: [merged])
     }
 }

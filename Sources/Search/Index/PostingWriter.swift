@@ -18,6 +18,7 @@ final class PostingWriter {
 
     /// - Parameter encoded: the positions; empty for a tag, which counts as a part of all fields.
     func add(_ document: Int, frequency: Int, length: Int, fields: FieldMask, positions encoded: Bytes) {
+        assert(isEmpty || numbers[openCount - 1] < document, "the documents of a list must ascend")
         if openCount == PostingList.blockLength { closeBlock(withSkip: true) }
         positions.append(encoded)
         let (code, place, step) = (code(of: encoded.isEmpty ? .max : fields), openCount, PostingList.blockLength)
@@ -31,6 +32,7 @@ final class PostingWriter {
 
     /// Ends the list, and begins the next one.
     func endList() {
+        assert(!isEmpty, "a term needs a posting")
         closeBlock(withSkip: count > PostingList.blockLength)
         lists.buffer.append(varying: count)
         lists.buffer.take(skips)

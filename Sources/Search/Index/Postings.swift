@@ -152,6 +152,7 @@ struct PostingList {
         /// Returns whether the document has the term in one of the fields.
         mutating func find(_ document: Int) -> Bool {
             if !covered.contains(document) { enterBlock(of: document) } else if document < lastDocument { place = 0 }
+            assert(covered.contains(document), "the skips must lead to the block of a document")
             lastDocument = document
             let documents = block.documents
             if documents[place] < document {

@@ -16,6 +16,8 @@ final class Segment: Sendable {
     let positionByteCount: Int
 
     init(keys: StringIndex, terms: StringTable, _ writer: PostingWriter, columns: consuming Columns, _ schema: Schema) {
+        assert(writer.isEmpty && writer.lists.count == terms.count, "each term needs one finished list")
+        assert((0..<terms.count).dropFirst().allSatisfy { terms[$0 - 1].precedes(terms[$0]) }, "terms must ascend")
         (postings, masks) = (writer.lists, writer.masks)
         (postingCount, positionByteCount) = (writer.postingCount, writer.positionByteCount)
         for _ in 0..<PackedNumbers.padding { postings.buffer.append(byte: 0) }
@@ -23,6 +25,7 @@ final class Segment: Sendable {
         columns.finish(schema.fields)
         usedBytes = keys.usedBytes + terms.usedBytes + postings.usedBytes + masks.capacity + columns.usedBytes
         (self.keys, self.terms, self.columns) = (keys, terms, columns)
+        assert(self.columns.facts.count == keys.count, "each document needs a key and its facts")
     }
 
     var count: Int { keys.count }
@@ -114,6 +117,7 @@ struct Portion {
         guard documents.contains(document) else { return }
         documents.remove(document)
         (count, totalLength) = (count - 1, totalLength - Int(segment.columns.facts[document].length))
+        assert(count > 0 ? totalLength >= 0 : totalLength == 0, "the total must be that of the remaining documents")
     }
 
     @inline(__always)

@@ -54,6 +54,7 @@ final class SegmentBuilder {
 
     /// - Parameter labels: those of the extract's vectors, in their order.
     func add(_ extract: Extract, key: Bytes, hash: UInt64, slot: Int, expiry: Int64?, serial: UInt64?, labels: [Int]) {
+        assert(!isFull, "a full builder must be finished first")
         let document = count
         columns.facts.append(.init(length: 0, greatestFrequency: 1, slot: UInt16(slot)))
         if let serial { columns.serials.append(serial) }
@@ -63,6 +64,7 @@ final class SegmentBuilder {
         var (labels, lastField) = (labels[...], -1)
         position = 0
         for (field, item) in extract.items {
+            assert(field >= lastField, "the items must be in the order of the fields")
             if field == lastField { position &+= Self.gapBetweenValues }
             noteMissing(min(lastField + 1, field)..<field)
             lastField = field
@@ -76,6 +78,7 @@ final class SegmentBuilder {
             case .nothing: break
             }
         }
+        assert(labels.isEmpty, "each label needs a vector")
         noteMissing(lastField + 1..<schema.fields.count)
         keys.append(key, hash: hash)
         byteCount += key.count + extract.byteCount + (extract.payload?.count ?? 0)

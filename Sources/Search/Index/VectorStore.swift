@@ -24,6 +24,7 @@ struct VectorStore {
 
         /// Names the last node of the graph.
         mutating func noteLast(_ label: Int) {
+            assert(node(of: label) == nil && labels.count == graph.count - 1, "labels and nodes must match one to one")
             while nodes.count <= label { nodes.append(.max) }
             nodes[label] = UInt32(labels.count)
             labels.append(UInt32(label))
@@ -97,11 +98,13 @@ struct VectorStore {
     private mutating func add(_ record: [UInt8], of serial: UInt64) -> Int {
         let label = freeLabels.popLast() ?? owners.count
         if label == owners.count { owners.append(serial) } else { owners[label] = serial }
+        assert(linked.node(of: label) == nil, "a label is free only when its node has left the graph")
         waiting[label] = record
         return label
     }
 
     private mutating func remove(_ label: Int) {
+        assert(owners[label] != 0, "a vector was removed twice")
         (owners[label], waiting[label]) = (0, nil)
         removed.append(label)
     }
