@@ -77,7 +77,7 @@ func tests(of floor: String, with others: String...) -> Target {
 
 let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
-let belowQueries = belowFeatures + ["Cluster", "Engine", "Inquiries"]
+let belowQueries = belowFeatures + ["Cluster", "Engine", "ScatterGather"]
 let features = ["Arrays", "JSON", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands", "Transactions"]
 let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage", "Gateway"]
@@ -115,7 +115,7 @@ let package = Package(
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
         floor("Transactions", on: ["Protocol", "Keyspace", "Cluster", "Commands"]),
         floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),
-        floor("Inquiries", on: ["Protocol", "Cluster", "Commands", "Engine", "System"], settings: small),
+        floor("ScatterGather", on: ["Protocol", "Cluster", "Commands", "Engine", "System"], settings: small),
         floor("Search", on: belowQueries + ["CText", "Kernels", "JSON", "VectorSets", "System"]),
         floor("Sketches", on: belowFeatures + ["CSystem", "Configuration", "Engine"]),
         floor("TimeSeries", on: belowQueries + ["Configuration"]),
@@ -171,7 +171,7 @@ let package = Package(
         .testTarget(
             name: "FeatureTests",
             dependencies: modules(
-                features + ["Cluster", "Commands", "Inquiries", "Keyspace", "Persistence", "Protocol", "Search"]
+                features + ["Cluster", "Commands", "ScatterGather", "Keyspace", "Persistence", "Protocol", "Search"]
             ),
             swiftSettings: rules
         ),

@@ -5,7 +5,7 @@ import ApusKeyspace
 import ApusProtocol
 import Testing
 
-@testable import ApusInquiries
+@testable import ApusScatterGather
 @testable import ApusSearch
 
 private func joined(_ parts: [UInt8]...) -> [UInt8] { Array(parts.joined()) }
@@ -15,7 +15,7 @@ private func length(_ count: Int) -> [UInt8] { [UInt8(count % 256), UInt8(count 
     private static let bitmapOfSlot9 = joined([0, 2], Array(repeating: 0, count: 2046))
 
     @Test func `keeps its format on the way to a shard`() {
-        let request = Question(content: [7], openSlots: SlotSet([9]), openKeys: [[1, 2]])
+        let request = ScatterRequest(content: [7], openSlots: SlotSet([9]), openKeys: [[1, 2]])
         let expected = joined(length(1), [7], length(2048), Self.bitmapOfSlot9, length(2), [1, 2])
 
         #expect(request.words == [Array("_SHARD".utf8), expected])
@@ -26,7 +26,7 @@ private func length(_ count: Int) -> [UInt8] { [UInt8(count % 256), UInt8(count 
         let expected = joined(Array("*1\r\n$2073\r\n".utf8), payload, [13, 10])
         let reply = ReplyBuffer()
 
-        let answer = try #require(try expected.withBytes(Answer.all(in:)).first)
+        let answer = try #require(try expected.withBytes(ScatterReply.all(in:)).first)
         answer.write(to: reply)
 
         #expect(answer.content == [7] && answer.slots == SlotSet([9]))

@@ -1,10 +1,10 @@
 // The parts of search that read bytes from files, other nodes and clients, with mutated input.
 
 import ApusCommands
-import ApusInquiries
 import ApusKeyspace
 import ApusPersistence
 import ApusProtocol
+import ApusScatterGather
 import ApusVectorSets
 import Testing
 
@@ -89,11 +89,11 @@ private func mutations(of bytes: [UInt8], count: Int) -> [[UInt8]] {
 
 @Suite struct `The answer of a shard` {
     @Test func `arrives whole, and does no harm if it is damaged`() throws {
-        var part = Part()
+        var part = ShardResult()
         (part.total, part.statistics.frequencies) = (7, [[1]: 2])
         part.lists = [[Row(key: [1], values: [.missing, .number(0.5), .list([.null, .text([2])])])]]
-        func unpack(_ bytes: [UInt8]) throws -> Part {
-            try bytes.withBytes(Part.init(packed:)).unpackingRows(Budget(isQuick: false))
+        func unpack(_ bytes: [UInt8]) throws -> ShardResult {
+            try bytes.withBytes(ShardResult.init(packed:)).unpackingRows(Budget(isQuick: false))
         }
 
         #expect(try unpack(part.packed).packed == part.packed)

@@ -1,6 +1,6 @@
 // Counts the work of a query, so that it neither delays other clients nor runs without end.
 
-internal import ApusInquiries
+internal import ApusScatterGather
 internal import ApusSystem
 
 /// A step takes about 3 ns, like the reading of one posting. Thread: one at a time.

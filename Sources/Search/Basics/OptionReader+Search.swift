@@ -1,8 +1,8 @@
 // Reads options with the error texts of search.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 extension OptionReader {
     /// The next word in capitals; empty at the end.

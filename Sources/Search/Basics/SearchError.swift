@@ -1,7 +1,7 @@
 // The errors of search. Those that libraries look for have the texts of Redis.
 
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 typealias SearchError = TextError
 

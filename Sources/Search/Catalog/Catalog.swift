@@ -3,9 +3,9 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusVectorSets
 internal import Synchronization
 

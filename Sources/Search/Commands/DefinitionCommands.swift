@@ -5,8 +5,8 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 enum DefinitionCommands {
     private typealias Change = @Sendable (inout Definitions) throws -> Void
@@ -94,7 +94,7 @@ enum DefinitionCommands {
                     var words = OptionReader(call, from: 1)
                     guard call.database == 0 || !grows else { throw SearchError("Cannot create index on db != 0") }
                     // An index that no query could use is refused.
-                    if grows, try sharingHost(call) == nil { _ = try Inquiry.isNeeded(forSearch: call) }
+                    if grows, try sharingHost(call) == nil { _ = try ScatterGather.isNeeded(forSearch: call) }
                     try apply(try parse(&words, isLenient || call.executor.isReplaying), call)
                 }
             )
@@ -116,7 +116,7 @@ enum DefinitionCommands {
     }
 
     private static func apply(_ change: @escaping Change, _ call: Call) throws {
-        if let host = try sharingHost(call) { return share(change, call.catalog, host, Outlet(call)) }
+        if let host = try sharingHost(call) { return share(change, call.catalog, host, DeferredReply(call)) }
         var definitions = call.catalog.definitions
         try change(&definitions)
         try call.catalog.replace(with: definitions, call)
@@ -124,8 +124,12 @@ enum DefinitionCommands {
         call.reply.ok()
     }
 
-    private static func share(_ change: @escaping Change, _ catalog: Catalog, _ host: any FeatureHost, _ outlet: Outlet)
-    {
+    private static func share(
+        _ change: @escaping Change,
+        _ catalog: Catalog,
+        _ host: any FeatureHost,
+        _ deferredReply: DeferredReply
+    ) {
         let local = catalog.definitions
         host.share { shared in
             let former = local.filter { shared[$0.key] == nil }.merging(
@@ -138,7 +142,7 @@ enum DefinitionCommands {
             }
             return changes
         } then: { error in
-            outlet.send { reply in if let error { reply.error(error) } else { reply.ok() } }
+            deferredReply.send { reply in if let error { reply.error(error) } else { reply.ok() } }
         }
     }
 
@@ -265,9 +269,9 @@ enum DefinitionCommands {
             guard !call.executor.isInTransaction else {
                 throw SearchError("ERR In a cluster, DD cannot run in a transaction")
             }
-            return Inquiry.run(deletion, call) { share(change, catalog, host, $0) }
+            return ScatterGather.run(deletion, call) { share(change, catalog, host, $0) }
         }
-        _ = try Inquiry.isNeeded(forSearch: call)
+        _ = try ScatterGather.isNeeded(forSearch: call)
         let mark = call.reply.mark
         try LocalQuery.run(deletion, nil, call)
         call.reply.rewind(to: mark)

@@ -2,9 +2,9 @@
 
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 
 enum DocumentCommands {
     static let all = [get, getSeveral, delete]

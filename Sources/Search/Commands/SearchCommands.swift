@@ -3,8 +3,8 @@
 internal import ApusCluster
 public import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 extension Feature {
     public static let search = Feature(
@@ -43,7 +43,7 @@ enum SearchCommands {
         since: String,
         syntax: String
     ) -> Command {
-        let type = Handover(type)
+        let type = UnsafeTransfer(type)
         return Command(
             name,
             summary,
@@ -58,14 +58,16 @@ enum SearchCommands {
         )
     }
 
-    /// Runs the request of a client, or the order of another node.
+    /// Runs the request of a client, or that of another node.
     static func submit(_ type: any Request.Type, _ call: Call) throws {
         var words = call.arguments.arrays
-        let question = try Question.take(from: &words, call)
+        let scatterRequest = try ScatterRequest.take(from: &words, call)
         let submission = Submission(type: type, words: words, user: call.userName)
-        if question == nil, try Inquiry.isNeeded(forSearch: call) { return Inquiry.run(submission, call) }
-        guard question?.isDismissed(call) != true else { return }
-        try LocalQuery.run(submission, question, call)
+        if scatterRequest == nil, try ScatterGather.isNeeded(forSearch: call) {
+            return ScatterGather.run(submission, call)
+        }
+        guard scatterRequest?.isDismissed(call) != true else { return }
+        try LocalQuery.run(submission, scatterRequest, call)
     }
 
     private static let search = request(

@@ -4,9 +4,9 @@
 
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusVectorSets
 internal import Glibc
 internal import Synchronization

@@ -6,9 +6,9 @@
 // The identity, the hashes and the checksum have 8 bytes, and the other numbers are varints. A node finds its vector
 // by the hash. So the graph may be older than the keys: new vectors are linked as usual, and missing ones are left out.
 
-internal import ApusInquiries
 internal import ApusKernels
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusVectorSets
 
 struct SavedGraph {

@@ -1,8 +1,8 @@
 // A condition as it applies to one segment. It finds its documents as a whole set, so the total is exact and cheap.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 /// Thread: that of its query.
 final class Clause {

@@ -1,8 +1,8 @@
 // HIGHLIGHT and SUMMARIZE: marks the words of a query in a text, and cuts the text to the places around them.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct Highlighter {
     struct Tags {

@@ -1,8 +1,8 @@
 // A parsed query: a tree of conditions, and the vectors that it compares with.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct Query {
     var root: Condition

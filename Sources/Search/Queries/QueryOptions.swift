@@ -1,7 +1,7 @@
 // The options that FT.SEARCH, FT.AGGREGATE and FT.HYBRID have in common, and the settings of FT.CONFIG.
 
 internal import ApusCommands
-internal import ApusInquiries
+internal import ApusScatterGather
 
 struct SearchSettings: Equatable {
     var dialect = 1

@@ -1,7 +1,7 @@
 // Parses the conditions on one field: tags, numbers, places and vectors.
 
 internal import ApusCommands
-internal import ApusInquiries
+internal import ApusScatterGather
 
 extension QueryParser {
     /// Reads what follows `@`.

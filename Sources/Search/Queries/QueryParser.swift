@@ -3,8 +3,8 @@
 // From dialect 2 on, a space binds more tightly than `|`, and `-`, `~` and `@field:` apply to one part. In dialect 1,
 // only plain words bind more tightly than `|`. `-` and `~` apply to all that follows, and `@field:` to a whole union.
 
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct QueryParser {
     var cursor: TextCursor

@@ -1,7 +1,7 @@
 // The formulas that rank text. They are those of Redis, with the counts of the whole cluster.
 
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import Glibc
 
 enum Scorer: String, CaseIterable {

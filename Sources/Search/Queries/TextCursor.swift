@@ -1,8 +1,8 @@
 // The place of a parser in the text of a query or an expression.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct TextCursor {
     private let text: [UInt8]

@@ -4,8 +4,8 @@
 // If the index has rounded copies of the vectors, those only limit each distance. The documents that may belong to the
 // result are then read for their exact distances.
 
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusVectorSets
 
 struct VectorSearch {

@@ -1,8 +1,8 @@
 // FT.AGGREGATE: the documents of a query as rows, which pass through steps.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct AggregateRequest: Request {
     private(set) var plan: Plan?
@@ -59,7 +59,7 @@ struct AggregateRequest: Request {
         }
     }
 
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws {
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let plan else { return }
         let (rows, total) = try plan.combine(parts, budget)
         let keepsTotal = plan.steps.allSatisfy {

@@ -2,9 +2,9 @@
 
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct DeletionRequest: Request {
     static func error(forUnknownIndex name: [UInt8]) -> SearchError { .unknownIndex }
@@ -14,7 +14,7 @@ struct DeletionRequest: Request {
     var changesKeys: Bool { true }
 
     /// Removes nothing if the user may read a key, but not write it.
-    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part {
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult {
         guard case .worker(let call, _) = context.place else { throw SearchError.isBusy }
         let names = try snapshot.keys(inSlots: { _ in true }, context.budget)
         if let allows = call.executor.keyFilter(writing: true), !names.allSatisfy({ $0.withBytes(allows) }) {
@@ -22,8 +22,8 @@ struct DeletionRequest: Request {
         }
         for name in names { name.withBytes { call.removeDocument(call.key(of: $0)) } }
         call.propagateNothingElse()
-        return Part()
+        return ShardResult()
     }
 
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) { reply.array(0) }
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) { reply.array(0) }
 }

@@ -1,8 +1,8 @@
 // FT.HYBRID: one ranking from a query of text and a query of vectors.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusSystem
 internal import ApusVectorSets
 
@@ -173,7 +173,7 @@ struct HybridRequest: Request {
         return builder.plan
     }
 
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws {
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let (rows, total) = try plan?.combine(parts, budget) else { return }
         let table = try Table(rows, columns: columns, total: total, budget)
         reply.map(4)

@@ -1,9 +1,9 @@
 // FT.INFO: the definition of an index, and its figures summed over all shards.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusVectorSets
 
 struct InformationRequest: Request {
@@ -26,7 +26,7 @@ struct InformationRequest: Request {
 
     var waitsForScan: Bool { false }
 
-    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) -> Part {
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) -> ShardResult {
         let (segments, stores) = (snapshot.portions.map(\.segment), snapshot.vectors.values)
         let failure = snapshot.figures.lastFailure.flatMap {
             context.scope.allows.map($0.key.withBytes) ?? true ? $0 : nil
@@ -51,12 +51,12 @@ struct InformationRequest: Request {
             case .lastFailedKey: failure.map { .text($0.key) } ?? .null
             }
         }
-        var part = Part()
+        var part = ShardResult()
         (part.total, part.lists) = (snapshot.count, context.isSupplement ? [] : [[Row(key: [], values: values)]])
         return part
     }
 
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) {
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) {
         let (rows, definition) = (parts.flatMap { $0.lists.joined() }, schema.definition)
         func sum(_ figure: Figure) -> Int { rows.reduce(0) { $0 + $1[figure.rawValue].integer } }
         func megabytes(_ figures: Figure...) -> Fact { .double(Double(figures.map(sum).reduce(0, +)) / 1_048_576) }

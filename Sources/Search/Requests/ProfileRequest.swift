@@ -1,8 +1,8 @@
 // FT.PROFILE: runs another request, and adds the time and the number of matches of each shard.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusSystem
 
 struct ProfileRequest: Request {
@@ -26,7 +26,7 @@ struct ProfileRequest: Request {
 
     var plan: Plan? { inner.plan }
 
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws {
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         if reply.version == 3 { reply.map(2) } else { reply.array(2) }
         reply.label("Results")
         try inner.write(parts, to: reply, budget)

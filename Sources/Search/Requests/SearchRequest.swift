@@ -1,8 +1,8 @@
 // FT.SEARCH: the best documents of a query, with their fields.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct SearchRequest: Request {
     private struct Options {
@@ -160,7 +160,7 @@ struct SearchRequest: Request {
         return .stored(schema.properties[field], schema.fields[field].options.contains(.sortable) ? .normalized : .text)
     }
 
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws {
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let (rows, total) = try plan?.combine(parts, budget) else { return }
         let table = try Table(rows, columns: columns, total: total, budget)
         let greatest = parts.map(\.greatestScore).max() ?? 0

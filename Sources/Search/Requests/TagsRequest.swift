@@ -1,8 +1,8 @@
 // FT.TAGVALS: the tags of a field that at least one document has.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct TagsRequest: Request {
     private let field: Int
@@ -17,8 +17,8 @@ struct TagsRequest: Request {
         self.field = field
     }
 
-    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part {
-        var (part, tags, prefix, room) = (Part(), Set<[UInt8]>(), Term.tags(of: field), Room())
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult {
+        var (part, tags, prefix, room) = (ShardResult(), Set<[UInt8]>(), Term.tags(of: field), Room())
         for portion in snapshot.portions {
             for term in prefix.withBytes(portion.segment.terms(beginningWith:)) {
                 var (isUsed, list) = (portion.isWhole, portion.segment.postings(of: term))
@@ -32,7 +32,7 @@ struct TagsRequest: Request {
         return part
     }
 
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws {
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         let tags = parts.flatMap { $0.lists.joined().map(\.key) }
         try budget.spend(200 * tags.count)
         let sorted = Set(tags).sorted { $0.lexicographicallyPrecedes($1) }

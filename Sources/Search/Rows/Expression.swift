@@ -1,6 +1,6 @@
 // The expressions of APPLY and FILTER. An absent operand gives null, and fails each comparison except for `!=`.
 
-internal import ApusInquiries
+internal import ApusScatterGather
 internal import Glibc
 
 indirect enum Expression: Sendable {

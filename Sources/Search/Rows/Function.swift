@@ -1,9 +1,9 @@
 // The functions of expressions. Times are Unix seconds in UTC. Most functions give null for an operand of a wrong type.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import CApusText
 internal import Glibc
 

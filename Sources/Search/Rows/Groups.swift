@@ -1,7 +1,7 @@
 // Collects rows in the groups of one GROUPBY.
 
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct Grouping {
     let columns: [Int]

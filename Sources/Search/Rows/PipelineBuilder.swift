@@ -1,8 +1,8 @@
 // Reads the steps of FT.AGGREGATE and FT.HYBRID, and gives each name a column.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct PipelineBuilder {
     private(set) var plan = Plan()

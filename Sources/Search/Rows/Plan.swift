@@ -69,8 +69,8 @@ struct Plan {
 
     // MARK: On a shard
 
-    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part {
-        var part = Part()
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult {
+        var part = ShardResult()
         for leg in legs {
             let selection = try Selection(
                 leg,
@@ -177,7 +177,7 @@ struct Plan {
     // MARK: On the entry node
 
     /// Returns the final rows, and the number of documents that have matched.
-    func combine(_ parts: [Part], _ budget: Budget) throws -> (rows: [Row], total: Int) {
+    func combine(_ parts: [ShardResult], _ budget: Budget) throws -> (rows: [Row], total: Int) {
         func list(_ leg: Int) -> [Row] { parts.flatMap { $0.lists.dropFirst(leg).first ?? [] } }
         var (rows, total, rest) = (list(0), parts.reduce(0) { $0 + $1.total }, steps.dropFirst(shardStepCount))
         switch merge {

@@ -1,7 +1,7 @@
 // The reducers of GROUPBY. Each has a state that shards can merge, so only groups travel to the entry node.
 
 internal import ApusCommands
-internal import ApusInquiries
+internal import ApusScatterGather
 
 struct Reducer {
     enum Kind: String {

@@ -3,9 +3,9 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusSystem
 internal import Glibc
 
@@ -42,7 +42,7 @@ struct Context {
                 try budget.spend(byteCount / 8)
             }
         case .thread(let core, let worker, let isCurrent):
-            let shared = Handover(reading)
+            let shared = UnsafeTransfer(reading)
             while !shared.value.rest.isEmpty {
                 try budget.checkTime()
                 try Self.readSlice(shared, core, worker: worker, isCurrent)
@@ -53,7 +53,7 @@ struct Context {
     }
 
     private static func readSlice(
-        _ shared: Handover<Reading>,
+        _ shared: UnsafeTransfer<Reading>,
         _ core: Core,
         worker: Int,
         _ isCurrent: @escaping @Sendable () -> Bool

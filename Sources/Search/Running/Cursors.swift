@@ -1,8 +1,8 @@
 // The rows of aggregations that clients read in portions. They are complete, so later writes and moves change nothing.
 
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import Synchronization
 
 final class Cursors: Sendable {

@@ -6,16 +6,16 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusSystem
 
 struct LocalQuery: Sendable {
     private let submission: Submission
     /// Nil if this node has all documents, and writes the reply.
-    private let question: Question?
-    private let order: Order?
+    private let scatterRequest: ScatterRequest?
+    private let shardRequest: ShardRequest?
     private let allows: (@Sendable (Bytes) -> Bool)?
 
     /// All that a thread needs.
@@ -34,13 +34,18 @@ struct LocalQuery: Sendable {
         case thread(Work)
     }
 
-    static func run(_ submission: Submission, _ question: Question?, _ call: Call) throws {
+    static func run(_ submission: Submission, _ scatterRequest: ScatterRequest?, _ call: Call) throws {
         let executor = call.executor
-        let order = try question.map { try Order(packed: $0.content) }
-        let query = LocalQuery(submission: submission, question: question, order: order, allows: executor.keyFilter())
+        let shardRequest = try scatterRequest.map { try ShardRequest(packed: $0.content) }
+        let query = LocalQuery(
+            submission: submission,
+            scatterRequest: scatterRequest,
+            shardRequest: shardRequest,
+            allows: executor.keyFilter()
+        )
         let mayLeave = !executor.isInTransaction && !executor.isInScript && executor.featureHost != nil
         if let delay = try query.attempt(call, mayLeave: mayLeave, call.reply) {
-            query.resume(after: delay, Outlet(call), executor)
+            query.resume(after: delay, DeferredReply(call), executor)
         }
     }
 
@@ -48,14 +53,14 @@ struct LocalQuery: Sendable {
     private func attempt(_ call: Call, mayLeave: Bool, _ reply: ReplyBuffer) throws -> Delay? {
         let catalog = call.executor.core.catalog
         guard let item = catalog.item(named: submission.words[1]),
-            order?.fingerprint ?? item.schema.fingerprint == item.schema.fingerprint
+            shardRequest?.fingerprint ?? item.schema.fingerprint == item.schema.fingerprint
         else {
-            throw order == nil
+            throw shardRequest == nil
                 ? submission.type.error(forUnknownIndex: submission.words[1]) : SearchError.otherDefinition
         }
         let (request, deadline) = try submission.parse(
             for: item.schema,
-            order?.settings ?? catalog.settings,
+            shardRequest?.settings ?? catalog.settings,
             catalog.cursors
         )
         let mayLeave = mayLeave && !request.changesKeys
@@ -70,7 +75,7 @@ struct LocalQuery: Sendable {
             guard mayLeave, Budget.now < deadline else { throw mayLeave ? SearchError.isBuilding : SearchError.isBusy }
             return .scan
         }
-        let coverage = try Coverage(question, call)
+        let coverage = try Coverage(scatterRequest, call)
         let work = Work(
             request: request,
             snapshot: item.index.snapshot(call, as: item.schema),
@@ -92,41 +97,41 @@ struct LocalQuery: Sendable {
         }
     }
 
-    private func resume(after delay: Delay, _ outlet: Outlet, _ executor: Executor) {
+    private func resume(after delay: Delay, _ deferredReply: DeferredReply, _ executor: Executor) {
         let (core, worker, scheduler) = (executor.core, executor.index, executor.core.catalog.scheduler)
         guard case .thread(let work) = delay else {
             scheduler.startScans(of: core.catalog, executor)
-            return executor.later { retry(outlet, $0) }
+            return executor.later { retry(deferredReply, $0) }
         }
-        let shared = Handover(work)
+        let shared = UnsafeTransfer(work)
         scheduler.queries.run(on: executor) {
-            outlet.send { reply in
+            deferredReply.send { reply in
                 let work = shared.value
                 try answer(
                     work,
                     .thread(core, worker: worker, work.isCurrent),
-                    try outlet.budget(until: work.deadline),
+                    try deferredReply.budget(until: work.deadline),
                     reply
                 )
             }
         }
     }
 
-    private func retry(_ outlet: Outlet, _ executor: Executor) {
-        guard !outlet.isAbandoned else { return }
+    private func retry(_ deferredReply: DeferredReply, _ executor: Executor) {
+        guard !deferredReply.isAbandoned else { return }
         executor.withPartitions(executor.core.partitions.all) {
-            _ = outlet.sendIfDone { reply in
+            _ = deferredReply.sendIfDone { reply in
                 guard let delay = try attempt(executor.call, mayLeave: true, reply) else { return true }
-                resume(after: delay, outlet, executor)
+                resume(after: delay, deferredReply, executor)
                 return false
             }
         }
     }
 
     private func answer(_ work: Work, _ place: Context.Place, _ budget: Budget, _ reply: ReplyBuffer) throws {
-        var (snapshot, part, start) = (work.snapshot, Part(), Clock.monotonicNanoseconds())
+        var (snapshot, part, start) = (work.snapshot, ShardResult(), Clock.monotonicNanoseconds())
         try snapshot.restrict(to: work.scope, budget)
-        if order?.wantsOnlyStatistics == true, let leg = work.request.rankedLeg {
+        if shardRequest?.wantsOnlyStatistics == true, let leg = work.request.rankedLeg {
             part.statistics = try leg.statistics(of: try leg.clauses(in: snapshot, budget), in: snapshot, budget)
         } else {
             let context = Context(
@@ -134,13 +139,13 @@ struct LocalQuery: Sendable {
                 budget: budget,
                 isJSON: snapshot.schema.definition.isJSON,
                 scope: work.scope,
-                hasAllDocuments: order == nil,
-                isSupplement: question?.isSupplement == true
+                hasAllDocuments: shardRequest == nil,
+                isSupplement: scatterRequest?.isSupplement == true
             )
-            part = try work.request.answer(in: snapshot, statistics: order?.statistics, context)
+            part = try work.request.answer(in: snapshot, statistics: shardRequest?.statistics, context)
         }
         part.microseconds = Int((Clock.monotonicNanoseconds() - start) / 1000)
-        guard order != nil else { return try work.request.write([part], to: reply, budget) }
+        guard shardRequest != nil else { return try work.request.write([part], to: reply, budget) }
         let openSlots = work.coverage.openSlots
         let openKeys = openSlots.isEmpty ? [] : try snapshot.keys(inSlots: openSlots.contains, budget)
         try budget.spend(part.lists.joined().reduce(0) { $0 + $1.byteCount } / 4)

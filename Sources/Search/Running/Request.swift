@@ -1,9 +1,9 @@
-// A command that reads an index. Each shard gives a `Part`, and the entry node makes the reply of them.
+// A command that reads an index. Each shard gives a `ShardResult`, and the entry node makes the reply of them.
 
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 /// Thread: one at a time.
 protocol Request {
@@ -17,9 +17,9 @@ protocol Request {
     var waitsForScan: Bool { get }
     var changesKeys: Bool { get }
 
-    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult
     /// Must announce its work before it has any other effect.
-    func write(_ parts: [Part], to reply: ReplyBuffer, _ budget: Budget) throws
+    func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws
 }
 
 extension Request {
@@ -29,8 +29,8 @@ extension Request {
     var waitsForScan: Bool { true }
     var changesKeys: Bool { false }
 
-    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> Part {
-        try plan?.answer(in: snapshot, statistics: statistics, context) ?? Part()
+    func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult {
+        try plan?.answer(in: snapshot, statistics: statistics, context) ?? ShardResult()
     }
 
     /// The leg whose scores depend on the documents of all shards.
@@ -69,7 +69,7 @@ struct Submission: @unchecked Sendable {
     }
 }
 
-extension Outlet {
+extension DeferredReply {
     /// Returns the budget of a thread, or throws if it is spent already.
     func budget(until deadline: Int64) throws -> Budget {
         let budget = Budget(isQuick: false, deadline: deadline) { isAbandoned }

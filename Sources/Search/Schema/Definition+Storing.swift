@@ -7,10 +7,10 @@
 //
 // A shared entry is one byte with the version, and one definition.
 
-internal import ApusInquiries
 internal import ApusJSON
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusVectorSets
 
 extension Definition {

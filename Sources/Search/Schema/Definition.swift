@@ -1,8 +1,8 @@
 // All that clients have said about an index: FT.CREATE, FT.ALTER, its aliases and its synonyms.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct Definition: Equatable {
     /// The raw values are the flags in RDB files. The first four are set there unless the option was given.

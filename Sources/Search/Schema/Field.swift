@@ -1,8 +1,8 @@
 // One field of an index, as FT.CREATE describes it.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 struct Field: Equatable {
     enum Kind: Equatable {

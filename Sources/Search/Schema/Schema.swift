@@ -1,7 +1,7 @@
 // A definition that was checked, with what indexing and queries derive from it.
 
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
 /// A bit for each TEXT field.
 typealias FieldMask = UInt128

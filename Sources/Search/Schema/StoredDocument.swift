@@ -1,9 +1,9 @@
 // Reads the properties of a hash or a JSON document where it is stored.
 
-internal import ApusInquiries
 internal import ApusJSON
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 
 /// A field of a hash, or a path in a JSON document.
 struct Property {

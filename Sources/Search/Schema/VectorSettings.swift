@@ -1,10 +1,10 @@
 // The options of a VECTOR field, and the forms in which its vectors arrive.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusJSON
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import ApusVectorSets
 
 struct VectorSettings: Equatable {

@@ -1,9 +1,9 @@
 // The commands for suggestions, which are ordinary keys and need no index.
 
 internal import ApusCommands
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import Glibc
 
 enum SuggestionCommands {

@@ -5,9 +5,9 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusInquiries
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusScatterGather
 
 enum LabelCommands {
     private typealias Match = (key: [UInt8], series: Series, open: Sample?)
@@ -52,20 +52,20 @@ enum LabelCommands {
 
     private static func run(_ kind: LabelQuery.Kind, _ call: Call) throws {
         var words = call.arguments.arrays
-        let question = try Question.take(from: &words, call)
+        let scatterRequest = try ScatterRequest.take(from: &words, call)
         let query = try LabelQuery(kind, call, end: words.count)
-        if question == nil, try Inquiry.isNeeded(for: call, "A query by labels") {
-            return Inquiry.run(words, call) { inquiry in
-                inquiry.collect([]) { contents in
+        if scatterRequest == nil, try ScatterGather.isNeeded(for: call, "A query by labels") {
+            return ScatterGather.run(words, call) { scatterGather in
+                scatterGather.collect([]) { contents in
                     let isLong = contents.reduce(0) { $0 + $1.count } > 16 * Call.longVisit
-                    send(to: inquiry.outlet, isLong ? inquiry.executor : nil) {
+                    send(to: scatterGather.deferredReply, isLong ? scatterGather.executor : nil) {
                         query.write(try contents.flatMap(Finding.all), to: $0)
                     }
                 }
             }
         }
-        guard question?.isDismissed(call) != true else { return }
-        let coverage = try Coverage(question, call)
+        guard scatterRequest?.isDismissed(call) != true else { return }
+        let coverage = try Coverage(scatterRequest, call)
         let matches = try matches(of: query, coverage, call)
         let write: @Sendable (ReplyBuffer) throws -> Void = { reply in
             var valueCount = 0
@@ -77,23 +77,27 @@ enum LabelCommands {
                 }
                 return finding
             }
-            guard question != nil else { return query.write(findings, to: reply) }
+            guard scatterRequest != nil else { return query.write(findings, to: reply) }
             let openKeys = findings.map(\.key).filter { coverage.openSlots.contains($0.withBytes { hashSlot(of: $0) }) }
             coverage.answer(with: findings.map(\.packed).packed, openKeys: openKeys, to: reply)
         }
         let (executor, work) = (call.executor, matches.reduce(0) { $0 + 8 + query.range.work(for: $1.series) })
         let mayLeave = !executor.isInTransaction && !executor.isInScript && executor.featureHost != nil
-        if mayLeave, work > Call.longVisit { send(to: Outlet(call), executor, write) } else { try write(call.reply) }
+        if mayLeave, work > Call.longVisit {
+            send(to: DeferredReply(call), executor, write)
+        } else {
+            try write(call.reply)
+        }
     }
 
     /// - Parameter executor: starts a thread for the work; nil to do it at once.
     private static func send(
-        to outlet: Outlet,
+        to deferredReply: DeferredReply,
         _ executor: Executor?,
         _ write: @escaping @Sendable (ReplyBuffer) throws -> Void
     ) {
-        if executor?.featureHost?.startThread(named: "series-query", { outlet.send(write) }) != true {
-            outlet.send(write)
+        if executor?.featureHost?.startThread(named: "series-query", { deferredReply.send(write) }) != true {
+            deferredReply.send(write)
         }
     }
 

@@ -1,9 +1,9 @@
-// The messages of a query between nodes: the order of the entry node, and the answer of a shard.
+// The messages of a query between nodes: the request of the entry node, and the result of a shard.
 
-internal import ApusInquiries
 internal import ApusProtocol
+internal import ApusScatterGather
 
-struct Order {
+struct ShardRequest {
     var fingerprint: UInt64
     var settings: SearchSettings
     var wantsOnlyStatistics = false
@@ -11,7 +11,7 @@ struct Order {
     var statistics: Statistics?
 }
 
-extension Order {
+extension ShardRequest {
     var packed: [UInt8] {
         Value.list([
             .text(Array("\(fingerprint)")), .list(settings.numbers.map { Value($0) }), Value(wantsOnlyStatistics),
@@ -31,7 +31,7 @@ extension Order {
     }
 }
 
-struct Part {
+struct ShardResult {
     /// The number of matching documents.
     var total = 0
     /// The rows of each leg.
@@ -58,7 +58,7 @@ struct Part {
         (microseconds, packedLists) = (value[3].integer, value[4].string)
     }
 
-    func unpackingRows(_ budget: Budget) throws -> Part {
+    func unpackingRows(_ budget: Budget) throws -> ShardResult {
         guard let packedLists else { return self }
         try budget.spend(2 * packedLists.count)
         var part = self

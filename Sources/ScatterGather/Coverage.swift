@@ -14,29 +14,31 @@ package struct Coverage: Sendable {
     package private(set) var excludedKeys: [[UInt8]] = []
 
     /// - Parameters:
-    ///   - question: nil if this node is to have all keys.
+    ///   - scatterRequest: nil if this node is to have all keys.
     ///   - call: has locked all partitions.
-    package init(_ question: Question?, _ call: Call) throws {
+    package init(_ scatterRequest: ScatterRequest?, _ call: Call) throws {
         guard let map = call.executor.slotMap else { return }
         let (ownership, isDown) = (map.ownership, map.health == .fail || call.executor.hasLeaseEnded)
-        if let question, question.isSupplement {
+        if let scatterRequest, scatterRequest.isSupplement {
             (slots, excludedKeys) = (
-                isDown ? SlotSet() : map.receivedSlots(among: question.openSlots), question.openKeys
+                isDown ? SlotSet() : map.receivedSlots(among: scatterRequest.openSlots), scatterRequest.openKeys
             )
             return
         }
         guard !isDown || map.allowsReadsWhenDown else { throw TextError.clusterDown }
         // The roles may have changed while the command has waited.
-        guard question == nil ? ownership.hasAllKeys : map.isPrimary && !map.hasWaitingSlots else {
+        guard scatterRequest == nil ? ownership.hasAllKeys : map.isPrimary && !map.hasWaitingSlots else {
             throw TextError.slotsChanged
         }
         (slots, openSlots) = (ownership.own, ownership.open)
     }
 
-    /// Replies to a question.
+    /// Replies to a `ScatterRequest`.
     ///
     /// - Parameter openKeys: the keys in `openSlots` that the content covers.
     package func answer(with content: [UInt8], openKeys: [[UInt8]], to reply: ReplyBuffer) {
-        Answer(content: content, slots: slots ?? SlotSet(), openSlots: openSlots, openKeys: openKeys).write(to: reply)
+        ScatterReply(content: content, slots: slots ?? SlotSet(), openSlots: openSlots, openKeys: openKeys).write(
+            to: reply
+        )
     }
 }

@@ -1,4 +1,4 @@
-// The messages of an inquiry between nodes. Their contents belong to the feature.
+// The messages of a scatter-gather between nodes. Their contents belong to the feature.
 
 internal import ApusCluster
 package import ApusCommands
@@ -6,7 +6,7 @@ internal import ApusEngine
 internal import ApusProtocol
 
 /// It follows the words of the client's command, after the word `_SHARD`.
-package struct Question: Sendable {
+package struct ScatterRequest: Sendable {
     private static let mark = Array("_SHARD".utf8)
 
     package let content: [UInt8]
@@ -20,14 +20,14 @@ package struct Question: Sendable {
 
     var words: [[UInt8]] { [Self.mark, ([content, openSlots.packed] + openKeys).packed] }
 
-    /// Removes the question from the words of a call; nil if the call is a client's own.
-    package static func take(from words: inout [[UInt8]], _ call: Call) throws -> Question? {
+    /// Removes the request from the words of a call; nil if the call is a client's own.
+    package static func take(from words: inout [[UInt8]], _ call: Call) throws -> ScatterRequest? {
         guard call.executor.session?.gateway.role == .remote, words.count >= 4, words[words.count - 2] == mark else {
             return nil
         }
         let parts = try [[UInt8]](packed: words[words.count - 1], leastCount: 2)
         words.removeLast(2)
-        return Question(content: parts[0], openSlots: SlotSet(packed: parts[1]), openKeys: Array(parts[2...]))
+        return ScatterRequest(content: parts[0], openSlots: SlotSet(packed: parts[1]), openKeys: Array(parts[2...]))
     }
 
     /// Replies for a node that has nothing to add. A replica has no keys of open slots, and may be behind.
@@ -38,7 +38,7 @@ package struct Question: Sendable {
     }
 }
 
-struct Answer {
+struct ScatterReply {
     let content: [UInt8]
     /// The slots that it answers for.
     let slots: SlotSet
@@ -52,14 +52,14 @@ struct Answer {
     }
 
     /// Reads an array of strings, or throws the error that the reply is.
-    static func all(in reply: Bytes) throws -> [Answer] {
+    static func all(in reply: Bytes) throws -> [ScatterReply] {
         guard !reply.begins(with: "-") else { throw TextError(reply.headLine.text) }
         let elements = reply.elements
         guard reply.begins(with: "*"), elements.count == reply.headNumber, elements.allSatisfy({ $0.begins(with: "$") })
         else { throw TextError.malformed }
         return try elements.map { element in
             let parts = try [[UInt8]](packed: element.string.array, leastCount: 3)
-            return Answer(
+            return ScatterReply(
                 content: parts[0],
                 slots: SlotSet(packed: parts[1]),
                 openSlots: SlotSet(packed: parts[2]),

@@ -1,6 +1,6 @@
 // Runs a command without keys on all shards, so that each key counts exactly once.
 //
-// Each answer names its slots. If these overlap or leave a gap, slots have moved, and the inquiry begins again.
+// Each answer names its slots. If these overlap or leave a gap, slots have moved, and the query begins again.
 //
 // MIGRATE moves the keys of an *open* slot one by one. Its owner answers first, and names the keys that it has. Only
 // then does the receiver answer for the others. Keys move in that direction, so none can slip through.
@@ -12,12 +12,12 @@ internal import ApusProtocol
 internal import ApusSystem
 
 /// Thread: the client's worker.
-package final class Inquiry: @unchecked Sendable {
-    package let outlet: Outlet
+package final class ScatterGather: @unchecked Sendable {
+    package let deferredReply: DeferredReply
     package unowned let executor: Executor
     private let session: Session
     private let words: [[UInt8]]
-    private let start: (Inquiry) throws -> Void
+    private let start: (ScatterGather) throws -> Void
     /// In monotonic nanoseconds.
     private var firstFailureTime: Int64?
 
@@ -45,15 +45,18 @@ package final class Inquiry: @unchecked Sendable {
     ///
     /// - Parameters:
     ///   - words: the command that the shards get.
-    ///   - start: calls `collect`, and at last sends the reply to `outlet`. After an error that may pass, it runs again.
-    package static func run(_ words: [[UInt8]], _ call: Call, _ start: @escaping (Inquiry) throws -> Void) {
-        let inquiry = Inquiry(words, call, start)
+    ///   - start: calls `collect`, and at last sends the reply to `deferredReply`. After an error that may pass,
+    ///     it runs again.
+    package static func run(_ words: [[UInt8]], _ call: Call, _ start: @escaping (ScatterGather) throws -> Void) {
+        let scatterGather = ScatterGather(words, call, start)
         // The gateway must not work while a command has locked the partitions.
-        call.executor.core.post(.perform { _ in inquiry.begin() }, to: call.executor.index)
+        call.executor.core.post(.perform { _ in scatterGather.begin() }, to: call.executor.index)
     }
 
-    private init(_ words: [[UInt8]], _ call: Call, _ start: @escaping (Inquiry) throws -> Void) {
-        (self.words, self.start, session, outlet, executor) = (words, start, call.session, Outlet(call), call.executor)
+    private init(_ words: [[UInt8]], _ call: Call, _ start: @escaping (ScatterGather) throws -> Void) {
+        (self.words, self.start, session, deferredReply, executor) = (
+            words, start, call.session, DeferredReply(call), call.executor
+        )
     }
 
     private func begin() { attempt { try start(self) } }
@@ -62,8 +65,8 @@ package final class Inquiry: @unchecked Sendable {
         guard case .failure(let error) = Result(catching: step) else { return }
         let now = Clock.monotonicNanoseconds()
         let (since, patience) = (firstFailureTime ?? now, executor.featureHost?.patienceMilliseconds ?? 0)
-        guard TextError("\(error)").mayPass, !outlet.isAbandoned, (now - since) / 1_000_000 < patience else {
-            return outlet.send { _ in throw error }
+        guard TextError("\(error)").mayPass, !deferredReply.isAbandoned, (now - since) / 1_000_000 < patience else {
+            return deferredReply.send { _ in throw error }
         }
         guard exchange(&firstFailureTime, with: since) != nil else {
             return executor.core.post(.perform { _ in self.begin() }, to: executor.index)
@@ -73,7 +76,7 @@ package final class Inquiry: @unchecked Sendable {
 
     /// Asks all shards, and gives `completion` the contents of their answers.
     package func collect(_ content: [UInt8], then completion: @escaping ([[UInt8]]) throws -> Void) {
-        ask(.shards, Question(content: content)) { [self] answers in
+        ask(.shards, ScatterRequest(content: content)) { [self] answers in
             var (covered, open) = (SlotSet(), SlotSet())
             for answer in answers {
                 guard !covered.overlaps(answer.slots) else { throw TextError.slotsChanged }
@@ -85,7 +88,7 @@ package final class Inquiry: @unchecked Sendable {
             else { throw TextError.slotsChanged }
             guard !open.isEmpty else { return try completion(answers.map(\.content)) }
             // A receiver may have no slots yet.
-            ask(.members, Question(content: content, openSlots: open, openKeys: answers.flatMap(\.openKeys))) {
+            ask(.members, ScatterRequest(content: content, openSlots: open, openKeys: answers.flatMap(\.openKeys))) {
                 others in
                 for answer in others { open.subtract(answer.slots) }
                 guard open.isEmpty else { throw TextError.slotsChanged }
@@ -94,10 +97,15 @@ package final class Inquiry: @unchecked Sendable {
         }
     }
 
-    private func ask(_ audience: Audience, _ question: Question, then completion: @escaping ([Answer]) throws -> Void) {
-        executor.featureHost?.ask(audience, words + question.words, for: session) { [self] reply in
-            // The gateway is at work now, and must not be given the next question.
-            let next = Handover { [self] in attempt { try completion(try reply.withBytes(Answer.all(in:))) } }
+    private func ask(
+        _ audience: Audience,
+        _ scatterRequest: ScatterRequest,
+        then completion: @escaping ([ScatterReply]) throws -> Void
+    ) {
+        executor.featureHost?.ask(audience, words + scatterRequest.words, for: session) { [self] reply in
+            // The gateway is at work now, and must not be given the next request.
+            let next = UnsafeTransfer { [self] in attempt { try completion(try reply.withBytes(ScatterReply.all(in:))) }
+            }
             executor.core.post(.perform { _ in next.value() }, to: executor.index)
         }
     }

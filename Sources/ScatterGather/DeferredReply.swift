@@ -5,7 +5,7 @@ internal import ApusEngine
 package import ApusProtocol
 
 /// The way to a client that waits for its reply. Thread: any.
-package struct Outlet: Sendable {
+package struct DeferredReply: Sendable {
     private let core: Core
     private let ticket: Ticket
     private let version: UInt8
@@ -40,7 +40,7 @@ package struct Outlet: Sendable {
 }
 
 /// Moves a value to another thread, while the first one no longer uses it.
-package final class Handover<Value>: @unchecked Sendable {
+package final class UnsafeTransfer<Value>: @unchecked Sendable {
     package var value: Value
 
     package init(_ value: Value) { self.value = value }

@@ -1,0 +1,56 @@
+// Runs a request on all shards. For ranks of text, a first round collects their statistics.
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusScatterGather
+
+extension ScatterGather {
+    static func isNeeded(forSearch call: Call) throws -> Bool { try isNeeded(for: call, "Search") }
+
+    /// - Parameter conclusion: if set, it runs after a success, and sends the reply.
+    static func run(_ submission: Submission, _ call: Call, then conclusion: ((DeferredReply) -> Void)? = nil) {
+        run(submission.words, call) { scatterGather in
+            let catalog = scatterGather.executor.core.catalog
+            guard let schema = catalog.item(named: submission.words[1])?.schema else {
+                throw submission.type.error(forUnknownIndex: submission.words[1])
+            }
+            var shardRequest = ShardRequest(fingerprint: schema.fingerprint, settings: catalog.settings)
+            let (request, deadline) = try submission.parse(for: schema, shardRequest.settings, catalog.cursors)
+            func finish(_ parts: [ShardResult]) {
+                if let conclusion {
+                    conclusion(scatterGather.deferredReply)
+                } else {
+                    scatterGather.reply(to: request, parts, deadline)
+                }
+            }
+            shardRequest.wantsOnlyStatistics = request.rankedLeg != nil
+            scatterGather.collect(shardRequest) { parts in
+                guard shardRequest.wantsOnlyStatistics else { return finish(parts) }
+                shardRequest.wantsOnlyStatistics = false
+                shardRequest.statistics = parts.reduce(into: Statistics()) { $0.add($1.statistics) }
+                scatterGather.collect(shardRequest, then: finish)
+            }
+        }
+    }
+
+    private func collect(_ shardRequest: ShardRequest, then completion: @escaping ([ShardResult]) -> Void) {
+        collect(shardRequest.packed) { completion(try $0.map { try $0.withBytes(ShardResult.init(packed:)) }) }
+    }
+
+    private func reply(to request: any Request, _ parts: [ShardResult], _ deadline: Int64) {
+        let write = UnsafeTransfer { (reply: ReplyBuffer, budget: Budget) in
+            try request.write(try parts.map { try $0.unpackingRows(budget) }, to: reply, budget)
+        }
+        let isDone = deferredReply.sendIfDone { reply in
+            do { try write.value(reply, Budget(isQuick: true)) } catch let error as SearchError
+                where error == .takesLong
+            { return false }
+            return true
+        }
+        guard !isDone else { return }
+        executor.core.catalog.scheduler.queries.run(on: executor) { [deferredReply] in
+            deferredReply.send { try write.value($0, try deferredReply.budget(until: deadline)) }
+        }
+    }
+}
