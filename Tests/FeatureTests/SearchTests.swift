@@ -131,7 +131,7 @@ private func mutations(of bytes: [UInt8], count: Int) -> [[UInt8]] {
             let checksum = damaged.withBytes(CRC64.checksum)
             let bytes = damaged + (0..<8).map { UInt8(truncatingIfNeeded: checksum >> (8 * $0)) }
             guard let graph = try? SavedGraph(bytes)?.restore(store.waiting, settings).linked.graph else { continue }
-            let nodes = query.withBytes { graph.nearest(to: $0, count: 3, breadth: 10, stepLimit: 1000, where: nil) }
+            let nodes = query.withBytes { graph.nearest(to: $0, count: 3, ef: 10, stepLimit: 1000, where: nil) }
             #expect(nodes?.allSatisfy { $0 < graph.count } != false)
         }
     }

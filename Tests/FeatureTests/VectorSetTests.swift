@@ -31,7 +31,7 @@ import Testing
             }
             let vector = (0..<set.space.dimension).map { _ in Float(Int.random(in: -3...3, using: &random)) }
             Array("\(Int.random(in: 0..<2000, using: &random))".utf8).withBytes { name in
-                _ = set.add(name, vector, attributes: vector[0] > 0 ? name : nil, breadth: 12)
+                _ = set.add(name, vector, attributes: vector[0] > 0 ? name : nil, efConstruction: 12)
             }
         }
     }

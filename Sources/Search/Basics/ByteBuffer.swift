@@ -1,4 +1,4 @@
-// Bytes that only grow, and numbers of variable length in them: seven bits in each byte, the lowest first.
+// Bytes that only grow, and varints in them: seven bits in each byte, the lowest first.
 
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -41,7 +41,7 @@ final class ByteBuffer: @unchecked Sendable {
     }
 
     @inline(__always)
-    func append<Number: FixedWidthInteger>(varying number: Number) {
+    func append<Number: FixedWidthInteger>(varint number: Number) {
         var rest = number.magnitude
         while rest >= 0x80 {
             append(byte: UInt8(truncatingIfNeeded: rest) | 0x80)
@@ -72,9 +72,9 @@ final class ByteBuffer: @unchecked Sendable {
 }
 
 extension Bytes {
-    /// Reads a number of variable length that this process has written.
+    /// Reads a varint that this process has written.
     @inline(__always)
-    func varying<Number: FixedWidthInteger>(at offset: inout Int, as _: Number.Type = Int.self) -> Number {
+    func varint<Number: FixedWidthInteger>(at offset: inout Int, as _: Number.Type = Int.self) -> Number {
         var byte = self[offset]
         offset &+= 1
         var (number, shift) = (Number(truncatingIfNeeded: byte & 0x7F), 7)

@@ -4,14 +4,14 @@ internal import ApusProtocol
 
 /// It is valid as long as its bytes.
 struct PackedNumbers {
-    /// It is stored as a varying number and a byte.
+    /// It is stored as a varint and a byte.
     struct Head {
         fileprivate let least: Int
         fileprivate let bitCount: Int
 
         @inline(__always)
         init(_ bytes: Bytes, at offset: inout Int) {
-            (least, bitCount) = (bytes.varying(at: &offset), Int(bytes[offset]))
+            (least, bitCount) = (bytes.varint(at: &offset), Int(bytes[offset]))
             offset &+= 1
         }
 
@@ -24,7 +24,7 @@ struct PackedNumbers {
         }
 
         func write(to buffer: ByteBuffer) {
-            buffer.append(varying: least)
+            buffer.append(varint: least)
             buffer.append(byte: UInt8(bitCount))
         }
 

@@ -182,7 +182,7 @@ enum SearchCommands {
                 let schema = try call.schema(orThrow: SearchRequest.error(forUnknownIndex: call.arguments[1].array))
                 let submission = Submission(type: SearchRequest.self, words: call.arguments.arrays, user: call.userName)
                 let request = try submission.parse(for: schema, call.catalog.settings, call.catalog.cursors).request
-                write(request.plan?.legs.flatMap { $0.query.explanation(schema) } ?? [], call.reply)
+                write(request.plan?.subqueries.flatMap { $0.query.explanation(schema) } ?? [], call.reply)
             }
         )
     }

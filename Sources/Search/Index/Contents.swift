@@ -52,15 +52,15 @@ final class Contents: @unchecked Sendable {
     }
 
     /// Replaces the document of a key, or only removes it.
-    func set(_ key: Bytes, slot: Int, expiry: Int64?, to extract: Extract?) {
+    func set(_ key: Bytes, slot: Int, expiry: Int64?, to parsed: ParsedDocument?) {
         let hash = StringIndex.hash(of: key)
         let former = remove(key, hash: hash)
         assert(!contains(key), "a key must have at most one live document")
         lastSerial += 1
-        let labels = vectors.isEmpty ? [] : replaceVectors(former, by: extract)
-        guard let extract else { return }
+        let labels = vectors.isEmpty ? [] : replaceVectors(former, by: parsed)
+        guard let parsed else { return }
         let (slot, serial) = (slotCounts.isEmpty ? 0 : slot, vectors.isEmpty ? nil : lastSerial)
-        builder.add(extract, key: key, hash: hash, slot: slot, expiry: expiry, serial: serial, labels: labels)
+        builder.add(parsed, key: key, hash: hash, slot: slot, expiry: expiry, serial: serial, labels: labels)
         count(1, in: slot)
         if builder.isFull { portions.append(builder.finish()) }
     }
@@ -88,10 +88,10 @@ final class Contents: @unchecked Sendable {
         return labels
     }
 
-    private func replaceVectors(_ former: [Int: [Int]], by extract: Extract?) -> [Int] {
+    private func replaceVectors(_ former: [Int: [Int]], by parsed: ParsedDocument?) -> [Int] {
         vectors.keys.sorted().flatMap { field -> [Int] in
             var records: [[UInt8]] = []
-            for case (field, .record(let record)) in extract?.items ?? [] { records.append(record) }
+            for case (field, .record(let record)) in parsed?.items ?? [] { records.append(record) }
             return vectors[field]?.replace(former[field] ?? [], by: records, of: lastSerial) ?? []
         }
     }

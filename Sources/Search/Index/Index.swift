@@ -61,24 +61,24 @@ final class Index: @unchecked Sendable {
     func update(_ key: Key, to entry: Entry?, in keyspace: Keyspace) {
         // A scan that has not begun will find the key, and files are loaded faster without this work.
         guard schema.covers(key.bytes), lock.withLock({ _ in scan?.hasBegun != false }) else { return }
-        let extract = entry.flatMap { self.extract($0, in: keyspace) }
-        lock.withLock { _ in store(extract, key: key, expiry: entry?.expiry) }
+        let parsed = entry.flatMap { self.parsed($0, in: keyspace) }
+        lock.withLock { _ in store(parsed, key: key, expiry: entry?.expiry) }
     }
 
-    private func extract(_ entry: Entry, in keyspace: Keyspace) -> Extract? {
-        StoredDocument(entry, in: keyspace, isJSON: schema.definition.isJSON).map { Extract($0, schema) }
+    private func parsed(_ entry: Entry, in keyspace: Keyspace) -> ParsedDocument? {
+        StoredDocument(entry, in: keyspace, isJSON: schema.definition.isJSON).map { ParsedDocument($0, schema) }
     }
 
-    private func store(_ extract: Extract?, key: Key, expiry: Int64?) {
-        if let reason = extract?.failure {
+    private func store(_ parsed: ParsedDocument?, key: Key, expiry: Int64?) {
+        if let reason = parsed?.failure {
             (figures.failureCount, figures.lastFailure) = (figures.failureCount + 1, (key.bytes.array, reason))
         }
-        if extract?.fieldExpiry != nil || !fieldExpiries.isEmpty {
-            fieldExpiries[key.bytes.array] = extract?.fieldExpiry
-            earliestFieldExpiry = min(earliestFieldExpiry, extract?.fieldExpiry ?? .max)
+        if parsed?.fieldExpiry != nil || !fieldExpiries.isEmpty {
+            fieldExpiries[key.bytes.array] = parsed?.fieldExpiry
+            earliestFieldExpiry = min(earliestFieldExpiry, parsed?.fieldExpiry ?? .max)
         }
-        let isValid = extract?.isWanted == true && extract?.failure == nil
-        contents.set(key.bytes, slot: key.slot, expiry: expiry, to: isValid ? extract : nil)
+        let isValid = parsed?.isWanted == true && parsed?.failure == nil
+        contents.set(key.bytes, slot: key.slot, expiry: expiry, to: isValid ? parsed : nil)
         (idleTickCount, writeCount) = (0, writeCount + 1)
         if !isValid || writeCount % 16 == 0 { reportMemory() }
     }

@@ -34,7 +34,7 @@ final class PostingWriter {
     func endList() {
         assert(!isEmpty, "a term needs a posting")
         closeBlock(withSkip: count > PostingList.blockLength)
-        lists.buffer.append(varying: count)
+        lists.buffer.append(varint: count)
         lists.buffer.take(skips)
         lists.buffer.take(blocks)
         lists.endString()
@@ -55,13 +55,13 @@ final class PostingWriter {
     private func closeBlock(withSkip: Bool) {
         let (numbers, length, count) = (numbers, PostingList.blockLength, openCount)
         if withSkip {
-            var peak = Peak()
+            var blockMax = BlockMax()
             for place in 0..<count {
                 let (frequency, wordCount) = (numbers[place + length], Int(numbers[place + 2 * length]))
-                let sparseness = UInt32(clamping: Peak.sparsenessUnit * wordCount) / frequency
-                peak.include(Peak(frequency: frequency, sparseness: sparseness))
+                let sparseness = UInt32(clamping: BlockMax.sparsenessUnit * wordCount) / frequency
+                blockMax.include(BlockMax(frequency: frequency, sparseness: sparseness))
             }
-            for number in [numbers[count - 1], UInt32(blocks.count), peak.frequency, peak.sparseness] {
+            for number in [numbers[count - 1], UInt32(blocks.count), blockMax.frequency, blockMax.sparseness] {
                 skips.append(fixed: number)
             }
         }

@@ -1,12 +1,12 @@
 // The documents of one term in a segment. Each number can be read without those before it.
 //
-//     list    count (varying), skips, blocks of 128 postings
-//     skip    for each block, if there are several: its last document, its offset, and its `Peak`; 4 bytes each
+//     list    count (varint), skips, blocks of 128 postings
+//     skip    for each block, if there are several: its last document, its offset, and its `BlockMax`; 4 bytes each
 //     block   the heads of five `PackedNumbers`, their bits, and the positions
 //
 // The five are the documents, the frequencies, the lengths of the documents, the codes of the fields, and the ends of the
 // positions. With the lengths here, ranking reads only consecutive bytes. A code is a place in the segment's list of
-// field masks. Positions are varying distances from the last position in the document.
+// field masks. Positions are varints: the distances from the last position in the document.
 
 internal import ApusProtocol
 
@@ -27,8 +27,8 @@ struct Posting {
 }
 
 /// Limits the scores of some postings, whatever the statistics of a query are.
-struct Peak {
-    static let unknown = Peak(frequency: .max, sparseness: 0)
+struct BlockMax {
+    static let unknown = BlockMax(frequency: .max, sparseness: 0)
     static let sparsenessUnit = 16
 
     /// The greatest.
@@ -36,7 +36,7 @@ struct Peak {
     /// The least quotient of a document's length and the frequency, times `sparsenessUnit`.
     var sparseness = UInt32.max
 
-    mutating func include(_ other: Peak) {
+    mutating func include(_ other: BlockMax) {
         (frequency, sparseness) = (max(frequency, other.frequency), min(sparseness, other.sparseness))
     }
 }
@@ -90,7 +90,7 @@ struct PostingList {
     /// - Parameter bytes: the list, and at least `PackedNumbers.padding` further bytes.
     init(_ bytes: Bytes, masks: Bytes) {
         var offset = 0
-        count = bytes.varying(at: &offset)
+        count = bytes.varint(at: &offset)
         let start = offset + (count > Self.blockLength ? ((count - 1) / Self.blockLength + 1) * Self.skipByteCount : 0)
         (skips, blocks, self.masks) = (bytes[offset..<start], bytes[start..<bytes.count], masks)
     }
@@ -113,8 +113,8 @@ struct PostingList {
     }
 
     @inline(__always)
-    func peak(ofBlock index: Int) -> Peak {
-        skips.isEmpty ? .unknown : Peak(frequency: skip(index, 2), sparseness: skip(index, 3))
+    func blockMax(ofBlock index: Int) -> BlockMax {
+        skips.isEmpty ? .unknown : BlockMax(frequency: skip(index, 2), sparseness: skip(index, 3))
     }
 
     /// Visits the postings of `candidates` that have one of some fields, in ascending order.

@@ -52,24 +52,32 @@ final class SegmentBuilder {
     }
     func remove(_ document: Int) { removed.insert(document) }
 
-    /// - Parameter labels: those of the extract's vectors, in their order.
-    func add(_ extract: Extract, key: Bytes, hash: UInt64, slot: Int, expiry: Int64?, serial: UInt64?, labels: [Int]) {
+    /// - Parameter labels: those of the document's vectors, in their order.
+    func add(
+        _ parsed: ParsedDocument,
+        key: Bytes,
+        hash: UInt64,
+        slot: Int,
+        expiry: Int64?,
+        serial: UInt64?,
+        labels: [Int]
+    ) {
         assert(!isFull, "a full builder must be finished first")
         let document = count
         columns.facts.append(.init(length: 0, greatestFrequency: 1, slot: UInt16(slot)))
         if let serial { columns.serials.append(serial) }
         if let expiry { columns.expiries.add(Double(expiry), to: document) }
-        if let score = extract.score { columns.scores.add(score, to: document) }
-        extract.payload?.withBytes { columns.payloads.add($0, to: document) }
+        if let score = parsed.score { columns.scores.add(score, to: document) }
+        parsed.payload?.withBytes { columns.payloads.add($0, to: document) }
         var (labels, lastField) = (labels[...], -1)
         position = 0
-        for (field, item) in extract.items {
+        for (field, item) in parsed.items {
             assert(field >= lastField, "the items must be in the order of the fields")
             if field == lastField { position &+= Self.gapBetweenValues }
             noteMissing(min(lastField + 1, field)..<field)
             lastField = field
             switch item {
-            case .text(let text): add(text, to: field, in: extract.language)
+            case .text(let text): add(text, to: field, in: parsed.language)
             case .number(let number): columns.numbers[field].add(number, to: document)
             case .place(let place):
                 columns.numbers[field].add(place.latitude, to: document)
@@ -81,7 +89,7 @@ final class SegmentBuilder {
         assert(labels.isEmpty, "each label needs a vector")
         noteMissing(lastField + 1..<schema.fields.count)
         keys.append(key, hash: hash)
-        byteCount += key.count + extract.byteCount + (extract.payload?.count ?? 0)
+        byteCount += key.count + parsed.byteCount + (parsed.payload?.count ?? 0)
     }
 
     private func noteMissing(_ fields: Range<Int>) {
@@ -186,7 +194,7 @@ final class SegmentBuilder {
                 while index < starts[term + 1], case let next = occurrences[Int(order[index])],
                     next.document == document
                 {
-                    if next.position != 0 { positions.append(varying: next.position &- last) }
+                    if next.position != 0 { positions.append(varint: next.position &- last) }
                     (frequency, fields, last) = (
                         frequency + Int(next.weight), fields | masks[Int(next.field)], next.position
                     )

@@ -115,7 +115,7 @@ struct VectorStore {
     func linking() -> @Sendable () -> Progress {
         // The work must not keep `waiting` and `owners`, or the next write would copy them.
         let (removals, additions) = (Array(removed.prefix(16_384)), Array(waiting.prefix(16_384)))
-        return { [linked, breadth = settings.graph?.buildingBreadth ?? 0] in
+        return { [linked, efConstruction = settings.graph?.efConstruction ?? 0] in
             var progress = Progress(linked: linked)
             let end = Budget.now + Self.linkingMilliseconds
             for label in removals where Budget.now < end {
@@ -126,7 +126,11 @@ struct VectorStore {
                 // Equal vectors get different levels.
                 let mixed = (UInt64(label) &+ 1) &* 0x9E37_79B9_7F4A_7C15
                 record.withBytes {
-                    progress.linked.graph.insert($0, hash: Kernels.chosen.xxh3(of: $0) ^ mixed, breadth: breadth)
+                    progress.linked.graph.insert(
+                        $0,
+                        hash: Kernels.chosen.xxh3(of: $0) ^ mixed,
+                        efConstruction: efConstruction
+                    )
                 }
                 progress.linked.noteLast(label)
                 progress.added.append(label)

@@ -104,7 +104,8 @@ final class Clause {
     ///   - count: at least the number of candidates.
     ///   - keepsMatches: whether intersections keep their matches, which scores and positions need.
     ///   - ranges: gives the documents of this segment that a VECTOR_RANGE has found.
-    func match(_ candidates: DocumentSet, count: Int, keepsMatches: Bool, _ ranges: (_ probe: Int) -> [Int]) throws
+    func match(_ candidates: DocumentSet, count: Int, keepsMatches: Bool, _ ranges: (_ vectorClause: Int) -> [Int])
+        throws
         -> DocumentSet
     {
         try budget.spend(2 * candidates.work)
@@ -114,9 +115,9 @@ final class Clause {
         case .terms: return try matchTerms(candidates, count: count)
         case .numbers(let field, let range): return try matchNumbers(candidates, segment.columns.numbers[field], range)
         case .circle(let field, let center, let metres): return try matchPlaces(candidates, field, center, metres)
-        case .vectors(let probe):
+        case .vectors(let vectorClause):
             var found = candidates.emptied
-            for document in ranges(probe) where candidates.contains(document) { found.insert(document) }
+            for document in ranges(vectorClause) where candidates.contains(document) { found.insert(document) }
             return found
         case .all(_, let proximity):
             var (rest, count) = (candidates, count)
@@ -214,7 +215,7 @@ final class Clause {
             var (offset, position) = (0, 0)
             try budget.spend(encoded.count)
             while offset < encoded.count {
-                position &+= encoded.varying(at: &offset)
+                position &+= encoded.varint(at: &offset)
                 positions.append(position)
             }
             count += 1

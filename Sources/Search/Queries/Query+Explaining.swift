@@ -6,9 +6,9 @@ internal import ApusProtocol
 extension Query {
     func explanation(_ schema: Schema) -> [String] {
         let lines = self.lines(of: root, schema)
-        guard let (probe, count) = nearest else { return lines }
+        guard let (vectorClause, count) = nearest else { return lines }
         return ["VECTOR {"] + lines.map { "  " + $0 } + [
-            "} => {K=\(count) nearest vectors of @\(schema.fields[probes[probe].field].name.shown)}"
+            "} => {K=\(count) nearest vectors of @\(schema.fields[vectorClauses[vectorClause].field].name.shown)}"
         ]
     }
 
@@ -33,7 +33,8 @@ extension Query {
             return ["NUMERIC {\(text(range.lowerBound)) <= \(name(field)) <= \(text(range.upperBound))}"]
         case .circle(let field, let center, let metres):
             return ["GEO \(name(field)):{\(text(center.longitude)),\(text(center.latitude)) --> \(text(metres)) m}"]
-        case .vectors(let probe): return ["VECTOR {within a range of \(name(probes[probe].field))}"]
+        case .vectors(let vectorClause):
+            return ["VECTOR {within a range of \(name(vectorClauses[vectorClause].field))}"]
         case .all(let parts, let proximity):
             return block(proximity?.slop == 0 && proximity?.isOrdered == true ? "EXACT" : "INTERSECT", of: parts)
         case .any(let parts): return block("UNION", of: parts)

@@ -7,12 +7,12 @@ internal import ApusScatterGather
 struct Query {
     var root: Condition
     /// The KNN and the VECTOR_RANGE clauses. Each gives its documents a distance.
-    var probes: [Probe] = []
+    var vectorClauses: [VectorClause] = []
 
     /// The KNN, which keeps the nearest of the documents that `root` matches.
-    var nearest: (probe: Int, count: Int)? {
-        guard case .nearest(let count) = probes.last?.reach else { return nil }
-        return (probes.count - 1, count)
+    var nearest: (vectorClause: Int, count: Int)? {
+        guard case .nearest(let count) = vectorClauses.last?.reach else { return nil }
+        return (vectorClauses.count - 1, count)
     }
 }
 
@@ -22,7 +22,7 @@ indirect enum Condition {
     case terms(Terms)
     case numbers(field: Int, ClosedRange<Double>)
     case circle(field: Int, center: GeoPosition, metres: Double)
-    case vectors(probe: Int)
+    case vectors(vectorClause: Int)
     case all([Condition], Proximity?)
     case any([Condition])
     case not(Condition)
@@ -64,7 +64,7 @@ struct Proximity {
     static let phrase = Proximity(slop: 0, isOrdered: true)
 }
 
-struct Probe {
+struct VectorClause {
     enum Reach {
         case nearest(Int)
         case radius(Double)
@@ -74,12 +74,12 @@ struct Probe {
     let vector: [Double]
     let reach: Reach
     /// EF_RUNTIME, if the query has it.
-    var breadth: Int?
+    var efRuntime: Int?
     /// The name of the distance in the results.
     var name: [UInt8]?
 }
 
-extension Probe {
+extension VectorClause {
     /// - Parameter blob: the vector as a client sends it.
     init(field name: [UInt8], blob: [UInt8], reach: Reach, _ schema: Schema) throws {
         guard let field = schema.number(ofField: name), let settings = schema.fields[field].vector else {
@@ -101,7 +101,7 @@ extension Probe {
     mutating func set(_ option: String, to value: [UInt8]) throws {
         switch option {
         case "AS", "YIELD_DISTANCE_AS": name = value
-        case "EF_RUNTIME": breadth = try value.integer(for: option, in: VectorSettings.breadths)
+        case "EF_RUNTIME": efRuntime = try value.integer(for: option, in: VectorSettings.parameterRange)
         case "EPSILON", "BATCH_SIZE", "SHARD_K_RATIO": _ = try value.number(for: option)
         case "HYBRID_POLICY" where value.isWord("ADHOC_BF") || value.isWord("BATCHES"): break
         default: throw SearchError.unsupported("The option \(option) \(value.shown) of a vector query")

@@ -139,9 +139,11 @@ extension QueryParser {
         if !isOldDialect, cursor.take("vector_range") {
             let radius = try value().number(for: "VECTOR_RANGE")
             try cursor.expect("$")
-            probes.append(try Probe(field: name, blob: try cursor.parameter(), reach: .radius(radius), schema))
+            vectorClauses.append(
+                try VectorClause(field: name, blob: try cursor.parameter(), reach: .radius(radius), schema)
+            )
             try cursor.expect("]")
-            return .vectors(probe: probes.count - 1)
+            return .vectors(vectorClause: vectorClauses.count - 1)
         }
         var words: [[UInt8]] = []
         while words.count < 4, !cursor.take("]") {
@@ -168,11 +170,11 @@ extension QueryParser {
         try cursor.expect("@")
         let name = try fieldName()
         try cursor.expect("$")
-        var probe = try Probe(field: name, blob: try cursor.parameter(), reach: .nearest(count), schema)
-        probe.name = Array("__") + name + Array("_score")
-        while !cursor.take("]") { try probe.set(try value().keyword, to: try value()) }
-        for (option, value) in try attributes() { try probe.set(option, to: value) }
-        probes.append(probe)
+        var vectorClause = try VectorClause(field: name, blob: try cursor.parameter(), reach: .nearest(count), schema)
+        vectorClause.name = Array("__") + name + Array("_score")
+        while !cursor.take("]") { try vectorClause.set(try value().keyword, to: try value()) }
+        for (option, value) in try attributes() { try vectorClause.set(option, to: value) }
+        vectorClauses.append(vectorClause)
     }
 }
 

@@ -10,7 +10,7 @@ struct QueryParser {
     var cursor: TextCursor
     let schema: Schema
     let options: QueryOptions
-    var probes: [Probe] = []
+    var vectorClauses: [VectorClause] = []
     /// The TEXT fields of the words at the cursor.
     var fields: FieldMask
     private var stemmer: Stemmer?
@@ -28,10 +28,10 @@ struct QueryParser {
         if !parser.isOldDialect, parser.cursor.take("=>") { try parser.nearest() }
         parser.skipFiller()
         guard parser.cursor.isAtEnd else { throw parser.cursor.syntaxError }
-        if let name = parser.probes.compactMap(\.name).first(where: { schema.number(ofField: $0) != nil }) {
+        if let name = parser.vectorClauses.compactMap(\.name).first(where: { schema.number(ofField: $0) != nil }) {
             throw SearchError("Property `\(name.shown)` already exists in schema")
         }
-        return Query(root: root, probes: parser.probes)
+        return Query(root: root, vectorClauses: parser.vectorClauses)
     }
 
     /// Skips spaces, and the punctuation that has no meaning.
@@ -239,7 +239,7 @@ struct QueryParser {
                 condition = .all(parts, Proximity(slop: former?.slop, isOrdered: value.isWord("TRUE")))
             case ("SLOP", _), ("INORDER", _): break  // One word is always near to itself.
             case ("PHONETIC", _) where value.isWord("FALSE"): break
-            case (_, .vectors(let probe)): try probes[probe].set(name, to: value)
+            case (_, .vectors(let vectorClause)): try vectorClauses[vectorClause].set(name, to: value)
             default: throw SearchError.unsupported("The attribute $\(name.lowercased())")
             }
         }

@@ -53,38 +53,40 @@ struct Ranker {
         return clause.parts.allSatisfy { addWords(of: $0, weight: weight, group: group) }
     }
 
-    mutating func offerBest(to leaders: inout Leaders) throws {
+    mutating func offerBest(to topDocs: inout TopDocs) throws {
         let postingCount = words.reduce(0) { $0 + $1.cursor.list.count }
-        if scoring.count > leaders.limit, 8 * words.count * scoring.count > postingCount {
+        if scoring.count > topDocs.limit, 8 * words.count * scoring.count > postingCount {
             try scoring.budget.spend(postingCount * words.count)
-            offerByWords(to: &leaders)
+            offerByWords(to: &topDocs)
             // Otherwise, a match without any of the words may lead.
-            guard leaders.bound >= 0 else { return }
+            guard topDocs.bound >= 0 else { return }
         }
         try scoring.budget.spend(scoring.matches.work + 12 * (1 + words.count) * scoring.count)
         let matches = scoring.matches
-        matches.forEach { offer($0, to: &leaders) }
+        matches.forEach { offer($0, to: &topDocs) }
     }
 
-    private mutating func offerByWords(to leaders: inout Leaders) {
+    private mutating func offerByWords(to topDocs: inout TopDocs) {
         for index in words.indices {
             let (list, formula) = (words[index].cursor.list, words[index].formula)
-            words[index].greatestScore = list.blockIndices.reduce(0) { max($0, formula.bound(list.peak(ofBlock: $1))) }
+            words[index].greatestScore = list.blockIndices.reduce(0) {
+                max($0, formula.bound(list.blockMax(ofBlock: $1)))
+            }
         }
         let matches = scoring.matches
         for index in words.indices.sorted(by: { words[$0].greatestScore > words[$1].greatestScore }) {
             let (list, fields, formula) = (words[index].cursor.list, words[index].cursor.fields, words[index].formula)
             let rest = words.indices.reduce(0) { $1 == index || words[$1].isDone ? $0 : $0 + words[$1].greatestScore }
-            for block in list.blockIndices where formula.bound(list.peak(ofBlock: block)) + rest >= -leaders.bound {
+            for block in list.blockIndices where formula.bound(list.blockMax(ofBlock: block)) + rest >= -topDocs.bound {
                 list.block(block).forEach(in: fields) { posting in
                     let (frequency, length) = (posting.frequency, posting.length)
-                    guard formula.mayReach(-leaders.bound - rest, frequency: frequency, length: length),
+                    guard formula.mayReach(-topDocs.bound - rest, frequency: frequency, length: length),
                         matches.contains(posting.document)
                     else { return }
                     offer(
                         posting.document,
                         with: (index, formula.score(frequency: frequency, length: length)),
-                        to: &leaders
+                        to: &topDocs
                     )
                 }
             }
@@ -99,7 +101,7 @@ struct Ranker {
     private mutating func offer(
         _ document: Int,
         with known: (word: Int, score: Double) = (-1, 0),
-        to leaders: inout Leaders
+        to topDocs: inout TopDocs
     ) {
         let groups = groups
         var score = 0.0
@@ -112,7 +114,7 @@ struct Ranker {
                 index == known.word
                 ? known.score : words[index].formula.score(frequency: posting.frequency, length: posting.length)
         }
-        leaders.offer(.init(address: Address(portion, document), score: score), rank: -score, in: scoring.segment)
+        topDocs.offer(.init(address: Address(portion, document), score: score), rank: -score, in: scoring.segment)
     }
 }
 
@@ -144,8 +146,8 @@ struct BM25 {
     }
 
     @inline(__always)
-    fileprivate func bound(_ peak: Peak) -> Double {
-        let sparseness = Double(peak.sparseness) / Double(Peak.sparsenessUnit)
-        return Self.leeway * factor / (1 + 0.25 * Self.k / Double(peak.frequency) + slope * sparseness)
+    fileprivate func bound(_ blockMax: BlockMax) -> Double {
+        let sparseness = Double(blockMax.sparseness) / Double(BlockMax.sparsenessUnit)
+        return Self.leeway * factor / (1 + 0.25 * Self.k / Double(blockMax.frequency) + slope * sparseness)
     }
 }

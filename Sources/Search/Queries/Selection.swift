@@ -3,11 +3,11 @@
 internal import ApusProtocol
 
 /// A query with all that decides which documents it gives.
-struct Leg {
+struct Subquery {
     enum Order {
         case score
         case number(field: Int, isAscending: Bool)
-        case distance(probe: Int)
+        case distance(vectorClause: Int)
     }
 
     var query: Query
@@ -46,46 +46,47 @@ struct Selection {
     private(set) var matches: [DocumentSet] = []
     /// For each portion; empty if no scores are needed.
     private var scorings: [Scoring] = []
-    /// For each probe of the query.
+    /// For each vector clause of the query.
     private(set) var distances: [[Address: Double]] = []
     private(set) var count = 0
 
     /// - Parameter statistics: those of the cluster; nil if the snapshot has all documents.
-    init(_ leg: Leg, in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws {
+    init(_ subquery: Subquery, in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws {
         let budget = context.budget
         self.snapshot = snapshot
         let (clauses, keepsMatches) = (
-            try leg.clauses(in: snapshot, budget), leg.needsScores && leg.options.scorer.usesWords
+            try subquery.clauses(in: snapshot, budget), subquery.needsScores && subquery.options.scorer.usesWords
         )
-        let candidates = try snapshot.portions.map { try Self.documents(of: $0, withKeys: leg.keys, budget) }
-        let ranges = try leg.query.probes.dropLast(leg.query.nearest == nil ? 0 : 1).map {
+        let candidates = try snapshot.portions.map { try Self.documents(of: $0, withKeys: subquery.keys, budget) }
+        let ranges = try subquery.query.vectorClauses.dropLast(subquery.query.nearest == nil ? 0 : 1).map {
             try search($0, among: candidates, context)
         }
         for (place, clause) in clauses.enumerated() {
-            let count = min(snapshot.portions[place].count, leg.keys?.count ?? .max)
+            let count = min(snapshot.portions[place].count, subquery.keys?.count ?? .max)
             matches.append(
                 try clause.match(candidates[place], count: count, keepsMatches: keepsMatches) { ranges[$0][place] }
             )
         }
-        if let (probe, _) = leg.query.nearest {
-            let nearest = try search(leg.query.probes[probe], among: matches, context)
+        if let (vectorClause, _) = subquery.query.nearest {
+            let nearest = try search(subquery.query.vectorClauses[vectorClause], among: matches, context)
             matches = zip(matches, nearest).map { $1.reduce(into: $0.emptied) { $0.insert($1) } }
         }
         let counts = matches.map(\.count)
         count = counts.reduce(0, +)
-        guard leg.needsScores, count > 0 else { return }
+        guard subquery.needsScores, count > 0 else { return }
         let statistics =
-            try statistics ?? (leg.needsStatistics ? leg.statistics(of: clauses, in: snapshot, budget) : Statistics())
+            try statistics
+            ?? (subquery.needsStatistics ? subquery.statistics(of: clauses, in: snapshot, budget) : Statistics())
         scorings = clauses.indices.map { place in
             Scoring(
-                scorer: leg.options.scorer,
+                scorer: subquery.options.scorer,
                 statistics: statistics,
                 segment: snapshot.portions[place].segment,
                 root: clauses[place],
                 matches: matches[place],
                 count: counts[place],
                 defaultScore: snapshot.schema.definition.score,
-                payload: leg.payload,
+                payload: subquery.payload,
                 budget: budget
             )
         }
@@ -103,10 +104,11 @@ struct Selection {
         }
     }
 
-    /// Notes the distances of the next probe, and returns its documents for each portion.
-    private mutating func search(_ probe: Probe, among candidates: [DocumentSet], _ context: Context) throws -> [[Int]]
+    /// Notes the distances of the next vector clause, and returns its documents for each portion.
+    private mutating func search(_ vectorClause: VectorClause, among candidates: [DocumentSet], _ context: Context)
+        throws -> [[Int]]
     {
-        let found = try VectorSearch(probe, among: candidates, in: snapshot, context).run()
+        let found = try VectorSearch(vectorClause, among: candidates, in: snapshot, context).run()
         try context.budget.spend(20 * found.count)
         distances.append(Dictionary(found.lazy.map { ($0.address, $0.distance) }) { $1 })
         return found.reduce(into: Array(repeating: [], count: candidates.count)) {
@@ -129,15 +131,15 @@ struct Selection {
     }
 
     /// Returns the first hits in an order. Those with equal ranks are ordered by their keys.
-    func best(_ limit: Int, by order: Leg.Order, _ budget: Budget) throws -> [Hit] {
+    func best(_ limit: Int, by order: Subquery.Order, _ budget: Budget) throws -> [Hit] {
         guard limit > 0, count > 0 else { return [] }
         try budget.spend(3 * count + 60 * min(count, limit))
-        var leaders = Leaders(limit: limit)
+        var topDocs = TopDocs(limit: limit)
         for place in matches.indices {
             let segment = snapshot.portions[place].segment
             @inline(__always)
             func offerAll(_ rank: (Hit) -> Double) throws {
-                try forEach(in: place) { leaders.offer($0, rank: rank($0), in: segment) }
+                try forEach(in: place) { topDocs.offer($0, rank: rank($0), in: segment) }
             }
             switch order {
             case .score:
@@ -145,8 +147,8 @@ struct Selection {
                     try offerAll { -$0.score }
                     continue
                 }
-                try ranker.offerBest(to: &leaders)
-            case .distance(let probe): try offerAll { distances[probe][$0.address] ?? .infinity }
+                try ranker.offerBest(to: &topDocs)
+            case .distance(let vectorClause): try offerAll { distances[vectorClause][$0.address] ?? .infinity }
             case .number(let field, let isAscending):
                 let column = segment.columns.numbers[field]
                 // A document without the field comes last, also after an infinite number.
@@ -156,6 +158,6 @@ struct Selection {
                 }
             }
         }
-        return withExtendedLifetime(snapshot) { leaders.hits }
+        return withExtendedLifetime(snapshot) { topDocs.hits }
     }
 }

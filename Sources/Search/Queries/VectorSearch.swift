@@ -15,7 +15,7 @@ struct VectorSearch {
 
     private let snapshot: IndexSnapshot
     private let store: VectorStore
-    private let probe: Probe
+    private let vectorClause: VectorClause
     private let measure: VectorMeasure
     /// For each portion.
     private let candidates: [DocumentSet]
@@ -26,18 +26,20 @@ struct VectorSearch {
     /// About so many distances are computed for each node that a search expands.
     private static let distancesPerStep = 16
 
-    init(_ probe: Probe, among candidates: [DocumentSet], in snapshot: IndexSnapshot, _ context: Context) throws {
-        guard let store = snapshot.vectors[probe.field] else { throw SearchError.otherDefinition }
-        (self.snapshot, self.store, self.probe, self.candidates, self.context) = (
-            snapshot, store, probe, candidates, context
+    init(_ vectorClause: VectorClause, among candidates: [DocumentSet], in snapshot: IndexSnapshot, _ context: Context)
+        throws
+    {
+        guard let store = snapshot.vectors[vectorClause.field] else { throw SearchError.otherDefinition }
+        (self.snapshot, self.store, self.vectorClause, self.candidates, self.context) = (
+            snapshot, store, vectorClause, candidates, context
         )
         (measure, candidateCount) = (store.settings.measure, candidates.reduce(0) { $0 + $1.count })
     }
 
     /// A document with several vectors has the distance of the nearest. The results have no order.
     func run() throws -> [Found] {
-        try measure.record(of: probe.vector).withBytes { query in
-            switch probe.reach {
+        try measure.record(of: vectorClause.vector).withBytes { query in
+            switch vectorClause.reach {
             case .nearest(let count): try nearest(count, query)
             case .radius(let radius): try within(radius, query)
             }
@@ -46,7 +48,7 @@ struct VectorSearch {
 
     private func nearest(_ count: Int, _ query: Bytes) throws -> [Found] {
         guard count > 0 else { return [] }
-        var (estimates, bounds) = ([Estimate](), Best<Double>(limit: count, by: <))
+        var (estimates, bounds) = ([Estimate](), TopN<Double>(limit: count, by: <))
         // Some nodes may belong to one document.
         try forEachEstimate(query, from: count, until: { limits, _ in limits.count >= count }) { estimate in
             guard estimate.limits.least <= bounds.bound ?? .infinity else { return }
@@ -77,7 +79,7 @@ struct VectorSearch {
     private func distances(of estimates: [Estimate]) throws -> [Found] {
         guard measure.form == .rounded else { return estimates.map { ($0.address, $0.limits.least) } }
         let (settings, exact) = (store.settings, store.settings.exactMeasure)
-        let (query, property) = (exact.record(of: probe.vector), snapshot.schema.properties[probe.field])
+        let (query, property) = (exact.record(of: vectorClause.vector), snapshot.schema.properties[vectorClause.field])
         try budget.spend(estimates.count * 2 * settings.dimension)
         var rows = estimates.enumerated().map { Row(key: snapshot.key(at: $1.address).array, values: [Value($0)]) }
         try context.read(&rows, from: 0) { row, document in
@@ -91,7 +93,7 @@ struct VectorSearch {
 
     private func compareAll(_ query: Bytes, _ visit: (Estimate) -> Void) throws {
         for (place, documents) in candidates.enumerated() {
-            let labels = snapshot.portions[place].segment.columns.numbers[probe.field]
+            let labels = snapshot.portions[place].segment.columns.numbers[vectorClause.field]
             try budget.spend((documents.count + labels.others.count) * store.settings.work)
             documents.forEach { document in
                 var limits: Limits?
@@ -131,9 +133,9 @@ struct VectorSearch {
         let (linked, work) = (store.linked, store.settings.work)
         guard let settings = store.settings.graph, candidateCount > store.waiting.count, linked.graph.count > count
         else { return nil }
-        let breadth = max(count, probe.breadth ?? settings.searchingBreadth)
+        let efRuntime = max(count, vectorClause.efRuntime ?? settings.efRuntime)
         // With a filter, the search passes through the other nodes.
-        let stepCount = breadth * max(1, snapshot.count / candidateCount)
+        let stepCount = efRuntime * max(1, snapshot.count / candidateCount)
         guard stepCount * Self.distancesPerStep < candidateCount else { return nil }
         try budget.spend((stepCount * Self.distancesPerStep * 2 + store.waiting.count) * work)
         let acceptsAll = store.hasOnlyLiveNodes && !snapshot.hidesDocuments && candidateCount == snapshot.count
@@ -143,7 +145,7 @@ struct VectorSearch {
             let nodes = linked.graph.nearest(
                 to: query,
                 count: count,
-                breadth: breadth,
+                ef: efRuntime,
                 stepLimit: stepLimit,
                 where: accepts
             ),

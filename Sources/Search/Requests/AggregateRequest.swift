@@ -29,20 +29,28 @@ struct AggregateRequest: Request {
         guard !addsScores || options.scorer != .normalizedBM25 else {
             throw SearchError.unsupported("BM25STD.NORM in FT.AGGREGATE")
         }
-        var leg = Leg(query: try QueryParser.parse(text, schema, options), options: options, needsScores: addsScores)
+        var subquery = Subquery(
+            query: try QueryParser.parse(text, schema, options),
+            options: options,
+            needsScores: addsScores
+        )
         var builder = PipelineBuilder(schema, options)
-        let distances = try leg.query.probes.enumerated().map { place, probe in
-            try builder.add(probe.name ?? [], from: .distance(probe: place), isShown: probe.name != nil)
+        let distances = try subquery.query.vectorClauses.enumerated().map { place, vectorClause in
+            try builder.add(
+                vectorClause.name ?? [],
+                from: .distance(vectorClause: place),
+                isShown: vectorClause.name != nil
+            )
         }
         if addsScores { try builder.add(Array("__score"), from: .score) }
         for (keyword, arguments) in steps { try builder.addStep(keyword, arguments) }
         var plan = builder.plan
-        if let (probe, count) = leg.query.nearest {
-            plan.merge = .nearest(count: count, column: distances[probe])
+        if let (vectorClause, count) = subquery.query.nearest {
+            plan.merge = .nearest(count: count, column: distances[vectorClause])
         } else if case .sort(let keys, let limit?) = plan.steps.first, keys.count == 1 {
-            leg.cut = plan.sources[keys[0].column]?.order(isAscending: keys[0].isAscending).map { ($0, limit) }
+            subquery.cut = plan.sources[keys[0].column]?.order(isAscending: keys[0].isAscending).map { ($0, limit) }
         }
-        plan.legs = [leg]
+        plan.subqueries = [subquery]
         (self.plan, self.setting, columns) = (plan, setting, builder.shown)
     }
 

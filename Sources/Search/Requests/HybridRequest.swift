@@ -17,7 +17,7 @@ struct HybridRequest: Request {
     /// The clause VSIM.
     private struct Similarity {
         let field, vector: [UInt8]
-        var reach = Probe.Reach.nearest(10)
+        var reach = VectorClause.Reach.nearest(10)
         var options: [(name: String, value: [UInt8])] = []
         var filter: [UInt8]?
     }
@@ -51,12 +51,12 @@ struct HybridRequest: Request {
                 guard try options.take(option, &words, schema) else { throw SearchError.unknownArgument(word) }
             }
         }
-        let legs = [try textLeg(text, options, schema), try vectorLeg(similarity, options, schema)]
+        let subqueries = [try textSubquery(text, options, schema), try vectorSubquery(similarity, options, schema)]
         var plan = try pipeline(steps, options, schema)
         fusion.normalizesText = options.scorer == .normalizedBM25
         plan.sources[Fusion.Column.textScore] = .score
-        plan.sources[Fusion.Column.vectorScore] = .distance(probe: legs[1].query.probes.count - 1)
-        (plan.legs, plan.merge) = (legs, .fusion(fusion))
+        plan.sources[Fusion.Column.vectorScore] = .distance(vectorClause: subqueries[1].query.vectorClauses.count - 1)
+        (plan.subqueries, plan.merge) = (subqueries, .fusion(fusion))
         self.plan = plan
     }
 
@@ -121,35 +121,39 @@ struct HybridRequest: Request {
         fusion.method = method == "RRF" ? .ranks(constant: constant) : .linear(text: alpha, vector: beta)
     }
 
-    private func textLeg(_ text: [UInt8], _ options: QueryOptions, _ schema: Schema) throws -> Leg {
+    private func textSubquery(_ text: [UInt8], _ options: QueryOptions, _ schema: Schema) throws -> Subquery {
         let query = try QueryParser.parse(text, schema, options)
-        guard query.probes.isEmpty else { throw SearchError("Vector expressions are not allowed in FT.HYBRID SEARCH") }
-        return Leg(query: query, options: options, needsScores: true, cut: (.score, fusion.window))
+        guard query.vectorClauses.isEmpty else {
+            throw SearchError("Vector expressions are not allowed in FT.HYBRID SEARCH")
+        }
+        return Subquery(query: query, options: options, needsScores: true, cut: (.score, fusion.window))
     }
 
-    private mutating func vectorLeg(_ similarity: Similarity, _ options: QueryOptions, _ schema: Schema) throws -> Leg {
+    private mutating func vectorSubquery(_ similarity: Similarity, _ options: QueryOptions, _ schema: Schema) throws
+        -> Subquery
+    {
         var query = try similarity.filter.map { try QueryParser.parse($0, schema, options) } ?? Query(root: .everything)
-        guard query.probes.isEmpty else {
+        guard query.vectorClauses.isEmpty else {
             throw SearchError("Vector expressions are not allowed in FT.HYBRID VSIM FILTER")
         }
         let named =
             similarity.vector.first == UInt8(ascii: "$")
             ? options.parameters[Array(similarity.vector.dropFirst())] : nil
-        var probe = try Probe(
+        var vectorClause = try VectorClause(
             field: similarity.field,
             blob: named ?? similarity.vector,
             reach: similarity.reach,
             schema
         )
-        for (name, value) in similarity.options { try probe.set(name, to: value) }
-        query.probes = [probe]
-        fusion.metric = schema.fields[probe.field].vector?.metric ?? .cosine
-        if case .nearest(let count) = probe.reach {
+        for (name, value) in similarity.options { try vectorClause.set(name, to: value) }
+        query.vectorClauses = [vectorClause]
+        fusion.metric = schema.fields[vectorClause.field].vector?.metric ?? .cosine
+        if case .nearest(let count) = vectorClause.reach {
             fusion.vectorCount = count
         } else {
-            (query.root, fusion.vectorCount) = (.all([query.root, .vectors(probe: 0)], nil), fusion.window)
+            (query.root, fusion.vectorCount) = (.all([query.root, .vectors(vectorClause: 0)], nil), fusion.window)
         }
-        return Leg(query: query, options: options, cut: (.distance(probe: 0), fusion.window))
+        return Subquery(query: query, options: options, cut: (.distance(vectorClause: 0), fusion.window))
     }
 
     private mutating func pipeline(

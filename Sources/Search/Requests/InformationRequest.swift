@@ -125,7 +125,7 @@ struct InformationRequest: Request {
             facts += [("algorithm", .word(settings.algorithmName)), ("data_type", .word(settings.element.name))]
             facts += [("dim", .integer(settings.dimension)), ("distance_metric", .word(settings.metric.name))]
             if let graph = settings.graph {
-                facts += [("M", .integer(graph.linkCount)), ("ef_construction", .integer(graph.buildingBreadth))]
+                facts += [("M", .integer(graph.linkCount)), ("ef_construction", .integer(graph.efConstruction))]
             }
         case .numeric, .geo: break
         }

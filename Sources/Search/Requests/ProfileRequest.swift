@@ -46,6 +46,6 @@ struct ProfileRequest: Request {
         reply.simple("Total Coordinator time")
         reply.double(Double(Clock.monotonicNanoseconds() - startTime) / 1e6)
         reply.simple("Query")
-        reply.bulk((plan?.legs ?? []).flatMap { $0.query.explanation(schema) }.joined(separator: "\n"))
+        reply.bulk((plan?.subqueries ?? []).flatMap { $0.query.explanation(schema) }.joined(separator: "\n"))
     }
 }

@@ -36,17 +36,19 @@ struct SearchRequest: Request {
         options = try Self.options(&words, setting)
         var query = try QueryParser.parse(text, schema, options.query)
         if !options.filters.isEmpty { query.root = .all([query.root] + options.filters, nil) }
-        var (plan, leg) = (
-            Plan(), Leg(query: query, options: options.query, keys: options.keys, payload: options.payload)
+        var (plan, subquery) = (
+            Plan(), Subquery(query: query, options: options.query, keys: options.keys, payload: options.payload)
         )
-        for probe in query.probes.indices { plan.sources[Column.firstDistance + probe] = .distance(probe: probe) }
-        if let (probe, count) = query.nearest {
-            plan.merge = .nearest(count: count, column: Column.firstDistance + probe)
+        for vectorClause in query.vectorClauses.indices {
+            plan.sources[Column.firstDistance + vectorClause] = .distance(vectorClause: vectorClause)
         }
-        try addOrder(&plan, &leg, schema)
+        if let (vectorClause, count) = query.nearest {
+            plan.merge = .nearest(count: count, column: Column.firstDistance + vectorClause)
+        }
+        try addOrder(&plan, &subquery, schema)
         if options.showsPayloads { plan.sources[Column.payload] = .payload }
         if options.hasContent, options.count > 0 { try addContent(&plan, query, schema) }
-        plan.legs = [leg]
+        plan.subqueries = [subquery]
         self.plan = plan
     }
 
@@ -113,36 +115,37 @@ struct SearchRequest: Request {
     }
 
     /// Without SORTBY, the order is that of the scores. Only the nearest vectors without words go by their distance.
-    private func addOrder(_ plan: inout Plan, _ leg: inout Leg, _ schema: Schema) throws {
-        let (query, limit) = (leg.query, options.offset + options.count)
+    private func addOrder(_ plan: inout Plan, _ subquery: inout Subquery, _ schema: Schema) throws {
+        let (query, limit) = (subquery.query, options.offset + options.count)
         let scoresDiffer = query.root.hasWords || !options.query.scorer.usesWords || schema.scoreProperty != nil
-        var (key, order) = (Step.SortKey(column: Column.score, isAscending: false), Leg.Order?.some(.score))
+        var (key, order) = (Step.SortKey(column: Column.score, isAscending: false), Subquery.Order?.some(.score))
         if let (name, isAscending) = options.order {
-            let probe = query.probes.firstIndex { $0.name == name }
-            guard probe != nil || schema.number(ofField: name) != nil || name == Property.keyName else {
+            let vectorClause = query.vectorClauses.firstIndex { $0.name == name }
+            guard vectorClause != nil || schema.number(ofField: name) != nil || name == Property.keyName else {
                 throw SearchError("Property `\(name.shown)` not loaded nor in schema")
             }
-            let source = try probe.map(Source.distance) ?? schema.source(of: name, dialect: 1, prefersIndex: true)
+            let source =
+                try vectorClause.map(Source.distance) ?? schema.source(of: name, dialect: 1, prefersIndex: true)
             (plan.sources[Column.order], key) = (source, .init(column: Column.order, isAscending: isAscending))
             order = source.order(isAscending: isAscending)
-        } else if let (probe, _) = query.nearest, !query.root.hasWords {
-            key = .init(column: Column.firstDistance + probe, isAscending: true)
+        } else if let (vectorClause, _) = query.nearest, !query.root.hasWords {
+            key = .init(column: Column.firstDistance + vectorClause, isAscending: true)
         }
-        leg.needsScores = options.count > 0 && (options.showsScores || scoresDiffer && key.column == Column.score)
-        if leg.needsScores { plan.sources[Column.score] = .score }
-        if query.nearest == nil, let order = options.count == 0 ? .score : order { leg.cut = (order, limit) }
+        subquery.needsScores = options.count > 0 && (options.showsScores || scoresDiffer && key.column == Column.score)
+        if subquery.needsScores { plan.sources[Column.score] = .score }
+        if query.nearest == nil, let order = options.count == 0 ? .score : order { subquery.cut = (order, limit) }
         plan.steps = [.sort([key], limit: limit), .limit(offset: options.offset, count: options.count)]
     }
 
     private mutating func addContent(_ plan: inout Plan, _ query: Query, _ schema: Schema) throws {
-        let implied = query.probes.compactMap(\.name) + (options.order.map { [$0.name] } ?? [])
+        let implied = query.vectorClauses.compactMap(\.name) + (options.order.map { [$0.name] } ?? [])
         var names: Set<[UInt8]> = []
         for (property, name) in options.returned ?? implied.map({ ($0, $0) }) where names.insert(name).inserted {
-            if let probe = query.probes.firstIndex(where: { $0.name == property }) {
-                columns.append((name, Column.firstDistance + probe))
+            if let vectorClause = query.vectorClauses.firstIndex(where: { $0.name == property }) {
+                columns.append((name, Column.firstDistance + vectorClause))
                 continue
             }
-            let column = Column.firstDistance + query.probes.count + columns.count
+            let column = Column.firstDistance + query.vectorClauses.count + columns.count
             columns.append((name, column))
             let source = try source(ofReturned: property, schema)
             if source.isStored { plan.lateSources[column] = source } else { plan.sources[column] = source }
@@ -197,10 +200,10 @@ struct SearchRequest: Request {
 
 extension Source {
     /// Nil unless the index can find the first documents in this order without making rows.
-    func order(isAscending: Bool) -> Leg.Order? {
+    func order(isAscending: Bool) -> Subquery.Order? {
         switch self {
         case .number(let field): .number(field: field, isAscending: isAscending)
-        case .distance(let probe) where isAscending: .distance(probe: probe)
+        case .distance(let vectorClause) where isAscending: .distance(vectorClause: vectorClause)
         case .score where !isAscending: .score
         default: nil
         }

@@ -18,14 +18,14 @@ struct TagsRequest: Request {
     }
 
     func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult {
-        var (part, tags, prefix, room) = (ShardResult(), Set<[UInt8]>(), Term.tags(of: field), Room())
+        var (part, tags, prefix, memory) = (ShardResult(), Set<[UInt8]>(), Term.tags(of: field), StepMemory())
         for portion in snapshot.portions {
             for term in prefix.withBytes(portion.segment.terms(beginningWith:)) {
                 var (isUsed, list) = (portion.isWhole, portion.segment.postings(of: term))
                 try context.budget.spend(isUsed ? 100 : 100 + list.count)
                 if !isUsed { list.forEach(among: portion.documents, estimate: portion.count) { _ in isUsed = true } }
                 let tag = Array(portion.segment.terms[term].array.dropFirst(prefix.count))
-                if isUsed, tags.insert(tag).inserted { try room.takeRow(byteCount: tag.count) }
+                if isUsed, tags.insert(tag).inserted { try memory.takeRow(byteCount: tag.count) }
             }
         }
         part.lists = [tags.map { Row(key: $0, values: []) }]

@@ -13,7 +13,7 @@ struct Groups {
     private let grouping: Grouping
     private var places: [[Value]: Int] = [:]
     private var groups: [(values: [Value], states: [Reducer.State])] = []
-    private var room = Room()
+    private var memory = StepMemory()
 
     init(_ grouping: Grouping) { self.grouping = grouping }
 
@@ -26,14 +26,14 @@ struct Groups {
                 continue
             }
             let elements = row[column].elements.isEmpty ? [.null] : row[column].elements
-            guard combinations.count * elements.count <= Plan.rowLimit else { throw Room.tooManyRows }
+            guard combinations.count * elements.count <= Plan.rowLimit else { throw StepMemory.tooManyRows }
             combinations = combinations.flatMap { values in elements.map { values + [$0] } }
         }
         try budget.spend(combinations.count * (80 + 30 * grouping.reducers.count))
         for values in combinations {
             let place = try place(of: values)
             for (index, reducer) in grouping.reducers.enumerated() {
-                try room.take(byteCount: reducer.add(row, to: &groups[place].states[index]))
+                try memory.take(byteCount: reducer.add(row, to: &groups[place].states[index]))
             }
         }
     }
@@ -43,7 +43,7 @@ struct Groups {
         try budget.spend(row.byteCount / 2)
         let (width, place) = (grouping.columns.count, try place(of: grouping.columns.indices.map { row[$0] }))
         for (index, reducer) in grouping.reducers.enumerated() {
-            try room.take(byteCount: reducer.merge(row[width + index], into: &groups[place].states[index]))
+            try memory.take(byteCount: reducer.merge(row[width + index], into: &groups[place].states[index]))
         }
     }
 
@@ -51,7 +51,7 @@ struct Groups {
         // NaN is not equal to itself.
         let values = values.map { $0.isAbsent || $0 != $0 ? Value.null : $0 }
         if let place = places[values] { return place }
-        try room.takeRow(byteCount: values.reduce(200 + 80 * grouping.reducers.count) { $0 + $1.byteCount })
+        try memory.takeRow(byteCount: values.reduce(200 + 80 * grouping.reducers.count) { $0 + $1.byteCount })
         places[values] = groups.count
         groups.append((values, grouping.reducers.map { _ in Reducer.State() }))
         return groups.count - 1
@@ -108,7 +108,7 @@ struct Groups {
 }
 
 /// Limits what one step of a query keeps in memory.
-struct Room {
+struct StepMemory {
     static let tooManyRows = SearchError(
         "ERR The query needs more than \(Plan.rowLimit) rows or groups. Narrow it, or add LIMIT"
     )

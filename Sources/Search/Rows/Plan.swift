@@ -9,7 +9,7 @@ internal import ApusProtocol
 enum Source {
     case key
     case score
-    case distance(probe: Int)
+    case distance(vectorClause: Int)
     case number(field: Int)
     case sortableText(field: Int)
     case payload
@@ -26,7 +26,7 @@ enum Source {
 }
 
 struct Plan {
-    /// How the rows of all shards and legs become one list.
+    /// How the rows of all shards and subqueries become one list.
     enum Merge {
         case concatenation
         /// The rows with the least distances in a column.
@@ -43,7 +43,7 @@ struct Plan {
     /// The most rows that are made at once.
     private static let batchLength = 2048
 
-    var legs: [Leg] = []
+    var subqueries: [Subquery] = []
     var merge = Merge.concatenation
     /// By column.
     var sources: [Int: Source] = [:]
@@ -71,28 +71,28 @@ struct Plan {
 
     func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult {
         var part = ShardResult()
-        for leg in legs {
+        for subquery in subqueries {
             let selection = try Selection(
-                leg,
+                subquery,
                 in: snapshot,
-                statistics: leg.needsStatistics ? statistics : nil,
+                statistics: subquery.needsStatistics ? statistics : nil,
                 context
             )
-            var rows = try rows(of: selection, leg, context)
+            var rows = try rows(of: selection, subquery, context)
             if !lateSources.isEmpty || loadsAll == .afterSteps {
                 try read(
                     lateSources,
                     all: loadsAll == .afterSteps,
                     into: &rows,
                     from: skippedCount(context),
-                    leg,
+                    subquery,
                     context
                 )
             }
-            if highlighter.isWanted { try highlight(&rows, snapshot.schema, leg.options.language, context.budget) }
+            if highlighter.isWanted { try highlight(&rows, snapshot.schema, subquery.options.language, context.budget) }
             part.lists.append(rows)
             part.total += selection.count
-            if leg.options.scorer == .normalizedBM25 {
+            if subquery.options.scorer == .normalizedBM25 {
                 let best = try selection.best(1, by: .score, context.budget)
                 part.greatestScore = max(part.greatestScore, best.first?.score ?? 0)
             }
@@ -108,7 +108,7 @@ struct Plan {
         return offset
     }
 
-    private func rows(of selection: Selection, _ leg: Leg, _ context: Context) throws -> [Row] {
+    private func rows(of selection: Selection, _ subquery: Subquery, _ context: Context) throws -> [Row] {
         var (sink, batch) = (Sink(before: preparedStep), [Row]())
         let (budget, width) = (context.budget, (Array(sources.keys) + lateSources.keys).max().map { $0 + 1 } ?? 0)
         if shardStepCount == 0, try sink.groups?.addColumns(of: selection, sources, budget) == true {
@@ -117,7 +117,7 @@ struct Plan {
         let (stored, indexed) = (sources.filter(\.value.isStored), Array(sources.filter { !$0.value.isStored }))
         func flush() throws {
             if !stored.isEmpty || loadsAll == .beforeSteps {
-                try read(stored, all: loadsAll == .beforeSteps, into: &batch, from: 0, leg, context)
+                try read(stored, all: loadsAll == .beforeSteps, into: &batch, from: 0, subquery, context)
             }
             for step in steps.prefix(shardStepCount) { try step.run(on: &batch, budget) }
             try sink.add(exchange(&batch, with: []), budget)
@@ -134,7 +134,7 @@ struct Plan {
             // The first batches are small, because a LIMIT may need no more.
             if batch.count >= min(Self.batchLength, sink.missingCount) { try flush() }
         }
-        if let (order, count) = leg.cut {
+        if let (order, count) = subquery.cut {
             try selection.best(count, by: order, budget).forEach(add)
         } else {
             try selection.forEach(add)
@@ -148,10 +148,10 @@ struct Plan {
         all: Bool,
         into rows: inout [Row],
         from start: Int,
-        _ leg: Leg,
+        _ subquery: Subquery,
         _ context: Context
     ) throws {
-        try context.read(&rows, from: start) { [hasAllMatches = leg.options.settings.dialect >= 3] row, document in
+        try context.read(&rows, from: start) { [hasAllMatches = subquery.options.settings.dialect >= 3] row, document in
             for case (let column, .stored(let property, let form)) in sources {
                 row[column] = try form.value(property, of: document)
             }
@@ -178,7 +178,7 @@ struct Plan {
 
     /// Returns the final rows, and the number of documents that have matched.
     func combine(_ parts: [ShardResult], _ budget: Budget) throws -> (rows: [Row], total: Int) {
-        func list(_ leg: Int) -> [Row] { parts.flatMap { $0.lists.dropFirst(leg).first ?? [] } }
+        func list(_ subquery: Int) -> [Row] { parts.flatMap { $0.lists.dropFirst(subquery).first ?? [] } }
         var (rows, total, rest) = (list(0), parts.reduce(0) { $0 + $1.total }, steps.dropFirst(shardStepCount))
         switch merge {
         case .concatenation:
@@ -194,7 +194,7 @@ struct Plan {
             total = rows.count
         }
         for step in rest { try step.run(on: &rows, budget) }
-        guard rows.count <= Self.rowLimit else { throw Room.tooManyRows }
+        guard rows.count <= Self.rowLimit else { throw StepMemory.tooManyRows }
         return (rows, total)
     }
 }
@@ -208,8 +208,9 @@ extension Source {
             switch self {
             case .key: .text(key)
             case .score: .number(hit.score)
-            // The leg for the text of a hybrid query has no probe.
-            case .distance(let probe): selection.distances.dropFirst(probe).first?[hit.address].map(Value.number)
+            // The subquery for the text of a hybrid query has no vector clause.
+            case .distance(let vectorClause):
+                selection.distances.dropFirst(vectorClause).first?[hit.address].map(Value.number)
             case .number(let field): segment.columns.numbers[field][document].map(Value.number)
             case .sortableText(let field): segment.columns.texts[field][document].map { .text($0.array) }
             case .payload: segment.columns.payloads[document].map { .text($0.array) }

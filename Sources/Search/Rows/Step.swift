@@ -25,10 +25,10 @@ enum Step {
     func run(on rows: inout [Row], _ budget: Budget) throws {
         switch self {
         case .apply(let expression, let column):
-            var room = Room()
+            var memory = StepMemory()
             for index in rows.indices {
                 rows[index][column] = try expression.evaluate(rows[index], budget)
-                try room.take(byteCount: rows[index][column].byteCount)
+                try memory.take(byteCount: rows[index][column].byteCount)
             }
         case .filter(let condition): try rows.removeAll { try !condition.evaluate($0, budget).isTrue }
         case .limit(let offset, let count): rows = Array(rows.dropFirst(offset).prefix(count))
@@ -43,16 +43,16 @@ enum Step {
 /// Keeps what a step needs of the rows that arrive.
 struct Sink {
     private var rows: [Row] = []
-    private var best: Best<Row>?
+    private var best: TopN<Row>?
     var groups: Groups?
     private var wantedCount = Int.max
-    private var room = Room()
+    private var memory = StepMemory()
 
     /// - Parameter step: nil to keep all rows.
     init(before step: Step?) {
         switch step {
         case .sort(let keys, let limit):
-            best = Best(limit: limit ?? .max) { one, other in
+            best = TopN(limit: limit ?? .max) { one, other in
                 for key in keys {
                     let order = one[key.column].order(other[key.column], isAscending: key.isAscending)
                     if order != 0 { return order < 0 }
@@ -76,7 +76,7 @@ struct Sink {
         for row in added where !isFull {
             if try groups?.add(row, budget) != nil { continue }
             if best?.count ?? rows.count < wantedCount, best?.bound == nil {
-                try room.takeRow(byteCount: row.byteCount)
+                try memory.takeRow(byteCount: row.byteCount)
             }
             if best?.offer(row) == nil { rows.append(row) }
         }

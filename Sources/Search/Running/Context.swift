@@ -81,7 +81,7 @@ private struct Reading {
     var done: [Row]
     let isJSON: Bool
     let fill: Context.Filler
-    var room = Room()
+    var memory = StepMemory()
 
     /// Returns false if it has stopped at a key whose value is lent.
     mutating func readSlice(_ call: Call) throws -> Bool {
@@ -110,7 +110,7 @@ private struct Reading {
             }
             try fill(&row, document)
             let byteCount = row.byteCount
-            try room.take(byteCount: byteCount)
+            try memory.take(byteCount: byteCount)
             done.append(row)
             return byteCount
         }

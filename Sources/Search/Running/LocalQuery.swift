@@ -131,8 +131,12 @@ struct LocalQuery: Sendable {
     private func answer(_ work: Work, _ place: Context.Place, _ budget: Budget, _ reply: ReplyBuffer) throws {
         var (snapshot, part, start) = (work.snapshot, ShardResult(), Clock.monotonicNanoseconds())
         try snapshot.restrict(to: work.scope, budget)
-        if shardRequest?.wantsOnlyStatistics == true, let leg = work.request.rankedLeg {
-            part.statistics = try leg.statistics(of: try leg.clauses(in: snapshot, budget), in: snapshot, budget)
+        if shardRequest?.wantsOnlyStatistics == true, let subquery = work.request.rankedSubquery {
+            part.statistics = try subquery.statistics(
+                of: try subquery.clauses(in: snapshot, budget),
+                in: snapshot,
+                budget
+            )
         } else {
             let context = Context(
                 place: place,

@@ -33,8 +33,8 @@ extension Request {
         try plan?.answer(in: snapshot, statistics: statistics, context) ?? ShardResult()
     }
 
-    /// The leg whose scores depend on the documents of all shards.
-    var rankedLeg: Leg? { plan?.legs.first(where: \.needsStatistics) }
+    /// The subquery whose scores depend on the documents of all shards.
+    var rankedSubquery: Subquery? { plan?.subqueries.first(where: \.needsStatistics) }
 }
 
 struct RequestSetting {
@@ -64,7 +64,7 @@ struct Submission: @unchecked Sendable {
             guard reader.isAtEnd else { throw reader.unknownArgument }
             return request
         }
-        let timeout = (request.plan?.legs.first?.options.settings ?? settings).timeoutMilliseconds
+        let timeout = (request.plan?.subqueries.first?.options.settings ?? settings).timeoutMilliseconds
         return (request, timeout == 0 ? .max : startTime + Int64(timeout))
     }
 }

@@ -24,7 +24,7 @@ extension ScatterGather {
                     scatterGather.reply(to: request, parts, deadline)
                 }
             }
-            shardRequest.wantsOnlyStatistics = request.rankedLeg != nil
+            shardRequest.wantsOnlyStatistics = request.rankedSubquery != nil
             scatterGather.collect(shardRequest) { parts in
                 guard shardRequest.wantsOnlyStatistics else { return finish(parts) }
                 shardRequest.wantsOnlyStatistics = false

@@ -34,7 +34,7 @@ extension ShardRequest {
 struct ShardResult {
     /// The number of matching documents.
     var total = 0
-    /// The rows of each leg.
+    /// The rows of each subquery.
     var lists: [[Row]] = []
     var greatestScore = 0.0
     var statistics = Statistics()

@@ -156,7 +156,7 @@ extension Definition {
                 1024
             )
             guard let graph = settings.graph else { return writer.write(1024) }
-            writer.write(graph.linkCount, graph.buildingBreadth, graph.searchingBreadth)
+            writer.write(graph.linkCount, graph.efConstruction, graph.efRuntime)
         }
     }
 
@@ -241,8 +241,9 @@ extension Definition {
             switch algorithm {
             case 0: try skip(version < 25 ? 1 : 0)
             case 1:
-                let numbers = try (0..<3).map { _ in min(max(1, try number()), VectorSettings.breadths.upperBound) }
-                graph = .init(linkCount: numbers[0], buildingBreadth: numbers[1], searchingBreadth: numbers[2])
+                let numbers = try (0..<3).map { _ in min(max(1, try number()), VectorSettings.parameterRange.upperBound)
+                }
+                graph = .init(linkCount: numbers[0], efConstruction: numbers[1], efRuntime: numbers[2])
                 if version >= 25 { _ = try double() }
                 try skip(version >= 27 ? 1 : 0)
             default:

@@ -19,12 +19,12 @@ struct VectorSettings: Equatable {
     /// The options of HNSW.
     struct Graph: Equatable {
         var linkCount = 16
-        var buildingBreadth = 200
-        var searchingBreadth = 10
+        var efConstruction = 200
+        var efRuntime = 10
     }
 
     static let dimensions = 1...32_768
-    static let breadths = 1...1_000_000
+    static let parameterRange = 1...1_000_000
 
     let element: Element
     let dimension: Int
@@ -106,11 +106,11 @@ extension VectorSettings {
             case "TYPE": element = Element.allCases.first { $0.name == value.keyword }
             case "DISTANCE_METRIC": metric = VectorMeasure.Metric.allCases.first { $0.name == value.keyword }
             case "DIM": dimension = try value.integer(for: option, in: Self.dimensions)
-            case "M" where graph != nil: graph?.linkCount = try value.integer(for: option, in: Self.breadths)
+            case "M" where graph != nil: graph?.linkCount = try value.integer(for: option, in: Self.parameterRange)
             case "EF_CONSTRUCTION" where graph != nil:
-                graph?.buildingBreadth = try value.integer(for: option, in: Self.breadths)
+                graph?.efConstruction = try value.integer(for: option, in: Self.parameterRange)
             case "EF_RUNTIME" where graph != nil:
-                graph?.searchingBreadth = try value.integer(for: option, in: Self.breadths)
+                graph?.efRuntime = try value.integer(for: option, in: Self.parameterRange)
             case "EPSILON", "INITIAL_CAP", "BLOCK_SIZE": _ = try value.number(for: option)
             default: throw SearchError.unsupported("The option \(option) of \(algorithm)")
             }
@@ -127,8 +127,8 @@ extension VectorSettings {
     var words: [String] {
         var options = ["TYPE", element.name, "DIM", "\(dimension)", "DISTANCE_METRIC", metric.name]
         if let graph {
-            options += ["M", "\(graph.linkCount)", "EF_CONSTRUCTION", "\(graph.buildingBreadth)"]
-            options += ["EF_RUNTIME", "\(graph.searchingBreadth)"]
+            options += ["M", "\(graph.linkCount)", "EF_CONSTRUCTION", "\(graph.efConstruction)"]
+            options += ["EF_RUNTIME", "\(graph.efRuntime)"]
         }
         return [algorithmName, "\(options.count)"] + options
     }

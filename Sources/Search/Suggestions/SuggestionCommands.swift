@@ -135,7 +135,7 @@ enum SuggestionCommands {
         try call.prepareToVisit(chunks.reduce(0) { $0 + $1.count } * (isFuzzy ? 1 + prefix.count / 8 : 1))
         var (codes, row) = ([UInt32](), [Int]())
         prefix.withBytes { $0.forEachCharacter { codes.append($0) } }
-        var best = Best<(Suggestions.Suggestion, Float)>(limit: limit) {
+        var best = TopN<(Suggestions.Suggestion, Float)>(limit: limit) {
             $0.1 != $1.1 ? $0.1 > $1.1 : $0.0.text.lexicographicallyPrecedes($1.0.text)
         }
         for suggestion in chunks.joined() {

@@ -33,7 +33,7 @@ extension OptionReader {
     }
 
     /// Reads the value of EF.
-    mutating func breadth() throws(CommandError) -> Int { try number(in: 1...1_000_000, "ERR invalid EF") }
+    mutating func ef() throws(CommandError) -> Int { try number(in: 1...1_000_000, "ERR invalid EF") }
 }
 
 extension VectorSet {
@@ -42,7 +42,7 @@ extension VectorSet {
     }
 
     /// The work of a search in the graph, in the units of `Call.prepareToVisit`.
-    func searchWork(breadth: Int) -> Int { min(count, breadth * index.linkCount) * space.work }
+    func searchWork(ef: Int) -> Int { min(count, ef * index.linkCount) * space.work }
 }
 
 extension Projection {

@@ -60,7 +60,7 @@ private struct SearchRequest {
     private(set) var epsilon = 1.0
     private(set) var filterText: Bytes?
     private var count = 10
-    private var breadth = 100
+    private var efRuntime = 100
     /// FILTER-EF: the most nodes that a filtered search expands.
     private var effort: Int?
     private var (hasScores, hasAttributes, isExact) = (false, false, false)
@@ -76,7 +76,7 @@ private struct SearchRequest {
             } else if options.take(beforeValue: "COUNT") {
                 count = try options.number(in: 1...Int.max, "ERR invalid COUNT")
             } else if options.take(beforeValue: "EF") {
-                breadth = try options.breadth()
+                efRuntime = try options.ef()
             } else if options.take(beforeValue: "FILTER-EF") {
                 effort = try options.number(in: 1...Int.max, "ERR invalid FILTER-EF")
             } else if options.take(beforeValue: "FILTER") {
@@ -103,15 +103,15 @@ private struct SearchRequest {
 
     func run(_ query: Bytes, _ filter: Filter?, in set: VectorSet, _ call: Call) throws(CommandError) -> [Neighbor] {
         let wanted = min(count, set.count)
-        let breadth = max(breadth, wanted)
+        let efRuntime = max(efRuntime, wanted)
         // In a small set, the graph would lead to most nodes anyway. A scan also follows if the graph gives too few:
         // it can fall apart if it has few links and many equal vectors.
-        let scans = isExact || set.count <= 8 * breadth
+        let scans = isExact || set.count <= 8 * efRuntime
         guard var filter else {
             if !scans {
-                try call.prepareToVisit(set.searchWork(breadth: breadth))
+                try call.prepareToVisit(set.searchWork(ef: efRuntime))
                 let start = set.index.descend(towards: query, to: 0)
-                let found = set.index.search(for: query, from: start, in: 0, breadth: breadth)
+                let found = set.index.search(for: query, from: start, in: 0, ef: efRuntime)
                 if found.count >= wanted { return Array(found.prefix(wanted)) }
             }
             try call.prepareToVisit(set.count * set.space.work / 2)
@@ -122,14 +122,14 @@ private struct SearchRequest {
         let forbidsScan = !isExact && effort ?? .max < set.count
         if !scans || forbidsScan {
             // Without FILTER-EF, the search gives way to a scan when that would not take much longer.
-            let stepLimit = effort ?? max(8 * breadth, set.count / 16)
+            let stepLimit = effort ?? max(8 * efRuntime, set.count / 16)
             // The time depends on the filter's results, so the search begins on the worker.
             let quickLimit =
-                call.host.mayLeaveWorker ? Call.longVisit / (set.searchWork(breadth: 2) + filterWork) : .max
+                call.host.mayLeaveWorker ? Call.longVisit / (set.searchWork(ef: 2) + filterWork) : .max
             let (found, isComplete) = set.index.search(
                 for: query,
                 count: wanted,
-                breadth: breadth,
+                ef: efRuntime,
                 stepLimit: min(stepLimit, quickLimit),
                 where: accepts
             )

@@ -40,12 +40,17 @@ enum VectorCommands {
         let present = try call.findBox(key, of: VectorSet.self)
         if let refusal = request.refusal(by: present?.value) { return call.reply.error(refusal) }
         let projectionWork = (request.reducedDimension ?? 0) * request.vector.count / (present == nil ? 8 : 128)
-        try call.prepareToVisit((present?.value.searchWork(breadth: request.breadth) ?? 0) + projectionWork)
+        try call.prepareToVisit((present?.value.searchWork(ef: request.efConstruction) ?? 0) + projectionWork)
         let box = present ?? call.makeBox(key, request.makeSet())
         let vector = box.value.projection?.apply(to: request.vector) ?? request.vector
         var isNew = false
         call.change(box, of: key) { set in
-            isNew = set.add(request.name, vector, attributes: request.attributes, breadth: request.breadth)
+            isNew = set.add(
+                request.name,
+                vector,
+                attributes: request.attributes,
+                efConstruction: request.efConstruction
+            )
         }
         call.reply.boolean(isNew)
     }
@@ -95,7 +100,7 @@ private struct AddRequest {
     let name: Bytes
     private(set) var reducedDimension: Int?
     private(set) var attributes: Bytes?
-    private(set) var breadth = 200
+    private(set) var efConstruction = 200
     private var quantization = Quantization.int8
     private var linkCount = VectorSet.usualLinkCount
 
@@ -124,7 +129,7 @@ private struct AddRequest {
         } else if options.take("BIN") {
             quantization = .binary
         } else if options.take(beforeValue: "EF") {
-            breadth = try options.breadth()
+            efConstruction = try options.ef()
         } else if options.take(beforeValue: "M") {
             linkCount = try options.number(in: VectorSet.linkCounts, "ERR invalid M")
         } else if options.take(beforeValue: "SETATTR") {

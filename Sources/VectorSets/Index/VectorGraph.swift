@@ -24,11 +24,11 @@ package struct VectorGraph: Sendable {
     /// Adds the node `count`.
     ///
     /// - Parameter hash: chooses the level. Its bits must be evenly distributed.
-    package mutating func insert(_ record: Bytes, hash: UInt64, breadth: Int) {
+    package mutating func insert(_ record: Bytes, hash: UInt64, efConstruction: Int) {
         if isFlat {
             _ = index.append(record, level: 0)
         } else {
-            index.insert(record, level: index.level(forHash: hash), breadth: breadth)
+            index.insert(record, level: index.level(forHash: hash), efConstruction: efConstruction)
         }
     }
 
@@ -38,14 +38,14 @@ package struct VectorGraph: Sendable {
     /// Returns about the `count` nearest nodes that `accepts` keeps, the nearest first. The graph must have links.
     ///
     /// - Returns: nil if a search with `accepts` would expand more than `stepLimit` nodes.
-    package func nearest(to query: Bytes, count: Int, breadth: Int, stepLimit: Int, where accepts: ((Int) -> Bool)?)
+    package func nearest(to query: Bytes, count: Int, ef: Int, stepLimit: Int, where accepts: ((Int) -> Bool)?)
         -> [Int]?
     {
         guard let accepts else {
             let start = index.descend(towards: query, to: 0)
-            return index.search(for: query, from: start, in: 0, breadth: breadth).prefix(count).map(\.node)
+            return index.search(for: query, from: start, in: 0, ef: ef).prefix(count).map(\.node)
         }
-        let result = index.search(for: query, count: count, breadth: breadth, stepLimit: stepLimit, where: accepts)
+        let result = index.search(for: query, count: count, ef: ef, stepLimit: stepLimit, where: accepts)
         return result.isComplete ? result.found.map(\.node) : nil
     }
 
@@ -75,7 +75,7 @@ package struct VectorGraph: Sendable {
     /// Gives new links to a restored node that has lost too many.
     package mutating func mend(_ node: Int) {
         guard index.links(of: node, in: 0).count < index.linkCount / 2 else { return }
-        let near = nearest(to: index.vectors[node], count: 16, breadth: 64, stepLimit: .max, where: nil) ?? []
+        let near = nearest(to: index.vectors[node], count: 16, ef: 64, stepLimit: .max, where: nil) ?? []
         index.reconnect(node, in: 0, near: near)
     }
 }

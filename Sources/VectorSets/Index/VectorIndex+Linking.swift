@@ -11,13 +11,13 @@ extension VectorIndex {
 
     /// Adds a vector as the node `count`.
     ///
-    /// - Parameter breadth: the number of near nodes among which its links are chosen.
-    mutating func insert(_ record: Bytes, level: Int, breadth: Int) {
+    /// - Parameter efConstruction: the number of near nodes among which its links are chosen.
+    mutating func insert(_ record: Bytes, level: Int, efConstruction: Int) {
         var candidates: [(level: Int, nearest: [Neighbor])] = []
         if count > 0 {
             var start = descend(towards: record, to: level)
             for lower in (0...min(level, layers.count - 1)).reversed() {
-                let nearest = search(for: record, from: start, in: lower, breadth: max(breadth, linkCount))
+                let nearest = search(for: record, from: start, in: lower, ef: max(efConstruction, linkCount))
                 candidates.append((lower, nearest))
                 start = nearest[0]
             }

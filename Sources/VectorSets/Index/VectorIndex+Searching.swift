@@ -25,9 +25,9 @@ extension VectorIndex {
         return nearest
     }
 
-    /// Returns the `breadth` nearest nodes that a search of one layer finds, the nearest first.
-    func search(for query: Bytes, from start: Neighbor, in level: Int, breadth: Int) -> [Neighbor] {
-        var (frontier, visits, nearest) = (Frontier(start), Visits(start, nodeCount: count), Nearest(limit: breadth))
+    /// Returns the `ef` nearest nodes that a search of one layer finds, the nearest first.
+    func search(for query: Bytes, from start: Neighbor, in level: Int, ef: Int) -> [Neighbor] {
+        var (frontier, visits, nearest) = (Frontier(start), Visits(start, nodeCount: count), Nearest(limit: ef))
         nearest.offer(start)
         while let next = frontier.popFirst(), next <= nearest.bound {
             visits.forEachNewLink(of: next.node, in: level, self) { node in
@@ -48,17 +48,17 @@ extension VectorIndex {
     func search(
         for query: Bytes,
         count wanted: Int,
-        breadth: Int,
+        ef: Int,
         stepLimit: Int,
         where accepts: (Int) -> Bool
     ) -> (found: [Neighbor], isComplete: Bool) {
         let start = descend(towards: query, to: 0)
         var (frontier, visits) = (Frontier(start), Visits(start, nodeCount: count))
-        // Collecting `breadth` rare matches takes long and gains little. So the search also ends when it has expanded
+        // Collecting `ef` rare matches takes long and gains little. So the search also ends when it has expanded
         // many nodes that are farther than the best ones.
-        var (matches, best) = (Nearest(limit: breadth), Nearest(limit: wanted))
+        var (matches, best) = (Nearest(limit: ef), Nearest(limit: wanted))
         var (stepCount, farStepCount) = (0, 0)
-        while stepCount < stepLimit, farStepCount < 4 * breadth, let next = frontier.popFirst(), next <= matches.bound {
+        while stepCount < stepLimit, farStepCount < 4 * ef, let next = frontier.popFirst(), next <= matches.bound {
             stepCount += 1
             if next > best.bound { farStepCount += 1 }
             if accepts(next.node) {

@@ -25,10 +25,10 @@ struct VectorSet {
     /// - Parameters:
     ///   - vector: has the dimension of `space`.
     ///   - attributes: nil keeps those that the element has.
-    mutating func add(_ name: Bytes, _ vector: [Float], attributes: Bytes?, breadth: Int) -> Bool {
+    mutating func add(_ name: Bytes, _ vector: [Float], attributes: Bytes?, efConstruction: Int) -> Bool {
         space.record(of: vector).withBytes { record in
             guard let node = labels.node(named: name) else {
-                insert(name, record, attributes, breadth)
+                insert(name, record, attributes, efConstruction)
                 return true
             }
             if space.code(of: record).order(space.code(of: index.vectors[node])) == 0 {
@@ -37,7 +37,7 @@ struct VectorSet {
             } else {
                 let kept = labels.withAttributes(of: node) { $0.array } ?? []
                 remove(node)
-                kept.withBytes { insert(name, record, attributes ?? $0, breadth) }
+                kept.withBytes { insert(name, record, attributes ?? $0, efConstruction) }
             }
             return false
         }
@@ -50,11 +50,11 @@ struct VectorSet {
 
     mutating func setAttributes(of node: Int, to attributes: Bytes) { labels.setAttributes(of: node, to: attributes) }
 
-    private mutating func insert(_ name: Bytes, _ record: Bytes, _ attributes: Bytes?, _ breadth: Int) {
+    private mutating func insert(_ name: Bytes, _ record: Bytes, _ attributes: Bytes?, _ efConstruction: Int) {
         // The level comes from the name instead of a random source, so that a replica builds the same graph.
         let checksum = CRC64.checksum(of: name) &+ 1
         let hash = (checksum ^ checksum >> 32) &* 0x9E37_79B9_7F4A_7C15
-        index.insert(record, level: index.level(forHash: hash), breadth: breadth)
+        index.insert(record, level: index.level(forHash: hash), efConstruction: efConstruction)
         let isNew = labels.append(name, attributes: attributes)
         assert(isNew)
     }

@@ -6,7 +6,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusVectorSets
 
-struct Extract {
+struct ParsedDocument {
     enum Item {
         case text([UInt8])
         case number(Double)

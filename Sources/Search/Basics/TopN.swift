@@ -1,6 +1,6 @@
 // Keeps the first elements of an order, without storing all that it is offered.
 
-struct Best<Element> {
+struct TopN<Element> {
     private let limit: Int
     private let precedes: (Element, Element) -> Bool
     private var elements: [Element] = []

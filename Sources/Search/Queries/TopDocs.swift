@@ -3,9 +3,9 @@
 internal import ApusProtocol
 
 /// It is valid as long as the segments of its hits.
-struct Leaders {
+struct TopDocs {
     @safe
-    private struct Leader: HeapElement {
+    private struct RankedHit: HeapElement {
         let rank: Double
         let hit: Selection.Hit
         /// Keys are far apart in memory, so they are read only for equal ranks.
@@ -13,14 +13,16 @@ struct Leaders {
 
         private var key: Bytes { unsafe segment.keys[hit.address.document] }
 
-        /// The heap has the last leader at its top.
+        /// The heap has the worst hit at its top.
         @inline(__always)
-        func precedes(_ other: Leader) -> Bool { rank != other.rank ? rank > other.rank : other.key.precedes(key: key) }
+        func precedes(_ other: RankedHit) -> Bool {
+            rank != other.rank ? rank > other.rank : other.key.precedes(key: key)
+        }
     }
 
     let limit: Int
-    private var heap: Heap<Leader>
-    /// A hit with a greater rank cannot lead.
+    private var heap: Heap<RankedHit>
+    /// A hit with a greater rank cannot be among the first.
     private(set) var bound = Double.infinity
 
     init(limit: Int) { (self.limit, heap) = (limit, Heap(capacity: min(limit, 256))) }
@@ -31,13 +33,13 @@ struct Leaders {
     @inline(__always)
     mutating func offer(_ hit: Selection.Hit, rank: Double, in segment: Segment) {
         guard !(rank > bound) else { return }
-        let leader = Leader(rank: rank, hit: hit, segment: segment)
-        if heap.count < limit || heap.first?.precedes(leader) == true { admit(leader) }
+        let ranked = RankedHit(rank: rank, hit: hit, segment: segment)
+        if heap.count < limit || heap.first?.precedes(ranked) == true { admit(ranked) }
     }
 
     @inline(never)
-    private mutating func admit(_ leader: Leader) {
-        if heap.count < limit { heap.insert(leader) } else { heap.replaceFirst(by: leader) }
+    private mutating func admit(_ ranked: RankedHit) {
+        if heap.count < limit { heap.insert(ranked) } else { heap.replaceFirst(by: ranked) }
         if heap.count == limit, let last = heap.first { bound = last.rank }
     }
 }
