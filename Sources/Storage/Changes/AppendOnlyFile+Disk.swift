@@ -22,9 +22,9 @@ struct DiskState {
     var writtenOffset: Int64 = 0
     /// The time of the last sync, in monotonic nanoseconds.
     var lastSync: Int64 = 0
-    var gathering = SyncGathering()
+    var groupCommit = GroupCommit()
     /// How long to wait for more changes before the next sync, in nanoseconds. See `gatherChanges`.
-    var gatheringTime: Int64 = 0
+    var commitDelay: Int64 = 0
     /// The number of changes in the last result of `takeSteps`.
     var changeCount = 0
     /// Whether a sync was left out because of a snapshot (`no-appendfsync-on-rewrite`).
@@ -70,10 +70,10 @@ extension AppendOnlyFile {
             syncIfDue(now, policy)
             storage.confirmationWaits.answer(now: Clock.steadyMilliseconds())
             let isUnsynced = disk.file >= 0 && needsSync(policy)
-            if disk.gatheringTime > 0 {
-                sleep(nanoseconds: disk.gatheringTime)
-                disk.gatheringTime = 0
-                disk.gathering.noteWait(isComplete: hasAwaitedChanges)
+            if disk.commitDelay > 0 {
+                sleep(nanoseconds: disk.commitDelay)
+                disk.commitDelay = 0
+                disk.groupCommit.noteWait(isComplete: hasAwaitedChanges)
             } else {
                 sleep(nanoseconds: hasFailed || isUnsynced ? Self.second / 10 : nil)
                 // With `everysec`, one write for all changes of a millisecond saves much time.
@@ -153,7 +153,7 @@ extension AppendOnlyFile {
         // for the whole rewrite.
         if disk.owesSync, policy != .always { return }
         if policy != .never, !disk.owesSync, !syncData(since: now) { return }
-        disk.gathering.noteSync(duration: Clock.monotonicNanoseconds() - now)
+        disk.groupCommit.noteSync(duration: Clock.monotonicNanoseconds() - now)
         // Without a base, the manifest does not list the part yet.
         guard disk.unreliableSequence == nil, !disk.waitsForBase else { return }
         // This comes first, because `noteSynced` releases the replies.
@@ -173,9 +173,9 @@ extension AppendOnlyFile {
 
     /// Delays the next sync until the clients that get their replies now have sent their next commands.
     private func gatherChanges() {
-        let time = disk.gathering.waitingTime
+        let time = disk.groupCommit.waitingTime
         // A single change ends any sleep, so it needs no timer.
-        if time > 0, expectChanges(disk.changeCount) > 1 { disk.gatheringTime = time }
+        if time > 0, expectChanges(disk.changeCount) > 1 { disk.commitDelay = time }
     }
 
     private func noteFailedSync() {

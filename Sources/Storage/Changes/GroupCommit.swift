@@ -4,7 +4,7 @@
 // Other clients gain nothing from the wait, so it pauses if it is often in vain.
 
 /// All times are in nanoseconds. Thread: the disk thread.
-package struct SyncGathering {
+package struct GroupCommit {
     /// About the time that fifty clients need to send their next commands. A pause shortens the wait by this much.
     private static let returnTime: Int64 = 1_000_000
     private static let syncsPerPause = 128
