@@ -21,7 +21,7 @@ extension ArrayCommands {
             | re{re="RE" <pattern>})... [options(AND | OR | LIMIT <limit:integer> | WITHVALUES | NOCASE)...]
             """
     ) { call throws(CommandError) in
-        let (range, request) = (IndexRange(try bound(call, 2), try bound(call, 3)), try Request(call))
+        let (range, request) = (IndexRange(try bound(call, 2), try bound(call, 3)), try GrepRequest(call))
         let predicates: [Predicate]
         do throws(RegularExpression.Failure) {
             predicates = try request.predicates.map { (kind, text) throws(RegularExpression.Failure) in
@@ -54,7 +54,7 @@ extension ArrayCommands {
 }
 
 /// The predicates and options of a call, which may come in any order.
-private struct Request {
+private struct GrepRequest {
     private(set) var predicates: [(Predicate.Kind, Bytes)] = []
     private(set) var needsAll = false
     private(set) var limit = Int.max

@@ -8,8 +8,8 @@ enum JSONError: Error {
     case invalidText(StaticString, offset: Int)
     case invalidPath(StaticString, offset: Int)
     /// A legacy path selects nothing, or no value of the type `wanted`.
-    case noMatch(path: [UInt8], wanted: Kind?)
-    case wrongKind(expected: Kind, found: Kind)
+    case noMatch(path: [UInt8], wanted: JSONType?)
+    case wrongKind(expected: JSONType, found: JSONType)
 
     static var wrongType: Self { text("Existing key has wrong Redis type") }
     static var noKey: Self { text("ERR could not perform this operation on a key that doesn't exist") }
@@ -36,7 +36,7 @@ enum JSONError: Error {
         }
     }
 
-    private static func complaint(about kind: Kind) -> String {
+    private static func complaint(about kind: JSONType) -> String {
         switch kind {
         case .integer, .number: "does not contains a number"
         case .boolean: "not a bool"

@@ -13,9 +13,9 @@ package struct JSONValue {
         case array, object
     }
 
-    fileprivate let node: Node
+    fileprivate let node: JSONNode
 
-    fileprivate init(_ node: Node) { self.node = node }
+    fileprivate init(_ node: JSONNode) { self.node = node }
 
     /// The root of the entry's document; nil for another type of value.
     package init?(_ entry: Entry) {
@@ -42,7 +42,7 @@ package struct JSONValue {
 
 /// Threads may share it, because it never changes and owns all its bytes.
 package struct JSONPath: @unchecked Sendable {
-    private let query: Query
+    private let query: PathQuery
 
     /// Nil if the text is no path.
     package init?(_ text: Bytes) {

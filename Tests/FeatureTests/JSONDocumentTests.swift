@@ -30,7 +30,7 @@ import Testing
             let index = Int.random(in: 0...model.count, using: &random)
             let new = values(step % 25 == 0 ? 200 : 1)
             let pieces = try new.map(Piece.init(json:))
-            let array = [Step.name(Array("a".utf8))]
+            let array = [PathStep.name(Array("a".utf8))]
             if step % 3 == 0 || index == model.count {
                 let place = step % 2 == 0 ? index : model.count
                 document.edit(at: array) { $0.insert(pieces, at: place) }

@@ -10,7 +10,7 @@ import Testing
 extension Piece {
     init(json text: String) throws(JSONError) {
         self = try Array(text.utf8).withBytes { (text) throws(JSONError) in
-            try Reader.read(text, greatestDepth: 127).value
+            try JSONParser.read(text, greatestDepth: 127).value
         }
     }
 
@@ -70,7 +70,7 @@ extension Piece {
                     random.next() % 4 == 0 ? UInt8.random(in: 0...255, using: &random) : sample[Int(random.next() % 80)]
                 bytes[Int.random(in: bytes.indices, using: &random)] = byte
             }
-            guard let piece = bytes.withBytes({ try? Reader.read($0, greatestDepth: 127).value }) else { continue }
+            guard let piece = bytes.withBytes({ try? JSONParser.read($0, greatestDepth: 127).value }) else { continue }
             acceptedCount += 1
             Document(piece).checkInvariants()
             #expect(

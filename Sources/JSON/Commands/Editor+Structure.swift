@@ -5,8 +5,8 @@ extension Editor {
 
     /// Replaces the selected values, or adds a member. Returns whether anything was stored.
     mutating func set(
-        _ query: Query,
-        to new: Reader.Parsed,
+        _ query: PathQuery,
+        to new: JSONParser.Parsed,
         _ condition: Condition = .always,
         in document: inout Document
     ) throws(JSONError) -> Bool {
@@ -24,7 +24,8 @@ extension Editor {
     }
 
     /// Applies a patch to the selected values, or adds it as a member. Returns whether anything was stored.
-    mutating func merge(_ patch: Reader.Parsed, at query: Query, in document: inout Document) throws(JSONError) -> Bool
+    mutating func merge(_ patch: JSONParser.Parsed, at query: PathQuery, in document: inout Document) throws(JSONError)
+        -> Bool
     {
         let growth = Growth(byteCount: patch.value.usedBytes, depth: patch.depth)
         let results = try change(try locations(of: query, in: document), in: &document, adding: growth) {
@@ -37,7 +38,7 @@ extension Editor {
     }
 
     /// Returns the number of removed values. The query must not select the root.
-    mutating func remove(_ query: Query, in document: inout Document) throws(JSONError) -> Int {
+    mutating func remove(_ query: PathQuery, in document: inout Document) throws(JSONError) -> Int {
         let locations = try outermost(of: query, in: document)
         // The changes of one depth keep their order, so each takes the next step of its depth.
         var lastSteps = locations.sorted { $0.count > $1.count }.compactMap(\.last)[...]
@@ -50,7 +51,8 @@ extension Editor {
     }
 
     /// Adds the last member of a path, if its parent is an object without it.
-    private mutating func add(_ query: Query, _ new: Reader.Parsed, in document: inout Document) throws(JSONError)
+    private mutating func add(_ query: PathQuery, _ new: JSONParser.Parsed, in document: inout Document)
+        throws(JSONError)
         -> Bool
     {
         guard query.isSingular else { throw .text("Err wrong static path") }

@@ -28,17 +28,17 @@ struct Editor {
         greatestByteCount = call.host.isReplaying ? .max : call.longestString
     }
 
-    mutating func locations(of query: Query, in document: borrowing Document) throws(JSONError) -> [[Step]] {
+    mutating func locations(of query: PathQuery, in document: borrowing Document) throws(JSONError) -> [[PathStep]] {
         try query.locations(in: document.root.node, work: &work)
     }
 
     /// Like `locations`, without repetitions and without those inside others, and ordered from the end.
-    mutating func outermost(of query: Query, in document: borrowing Document) throws(JSONError) -> [[Step]] {
+    mutating func outermost(of query: PathQuery, in document: borrowing Document) throws(JSONError) -> [[PathStep]] {
         let all = try locations(of: query, in: document)
         guard all.count > 1 else { return all }
         try work.spend(4 * all.count)
-        var outermost: [[Step]] = []
-        for location in all.sorted(by: { $0.lexicographicallyPrecedes($1, by: Step.precedes) })
+        var outermost: [[PathStep]] = []
+        for location in all.sorted(by: { $0.lexicographicallyPrecedes($1, by: PathStep.precedes) })
         where outermost.last.map(location.starts(with:)) != true {
             outermost.append(location)
         }
@@ -48,7 +48,7 @@ struct Editor {
     /// Returns a result for each location that exists, in their order. The deepest values change first, so that
     /// shifting the elements of an array does not spoil another location.
     mutating func change<Result>(
-        _ locations: [[Step]],
+        _ locations: [[PathStep]],
         in document: inout Document,
         adding growth: Growth = Growth(),
         _ body: Change<Result>
@@ -70,7 +70,7 @@ struct Editor {
 
     /// Returns nil if the location does not exist.
     private mutating func change<Result>(
-        _ location: [Step],
+        _ location: [PathStep],
         in document: inout Document,
         _ body: Change<Result>
     ) throws(JSONError) -> Result?? {
@@ -82,7 +82,7 @@ struct Editor {
         return result
     }
 
-    private mutating func check(_ growth: Growth, at locations: [[Step]], in document: borrowing Document)
+    private mutating func check(_ growth: Growth, at locations: [[PathStep]], in document: borrowing Document)
         throws(JSONError)
     {
         // The growth at one place is an argument, which has been read already.
@@ -94,8 +94,8 @@ struct Editor {
     }
 }
 
-extension Step {
-    fileprivate static func precedes(_ one: Step, _ other: Step) -> Bool {
+extension PathStep {
+    fileprivate static func precedes(_ one: PathStep, _ other: PathStep) -> Bool {
         switch (one, other) {
         case (.index(let one), .index(let other)): one < other
         case (.name(let one), .name(let other)): one.lexicographicallyPrecedes(other)
@@ -139,7 +139,8 @@ extension Call {
     }
 
     /// Replies with all results, or for a legacy path with the last one.
-    func answer<Result>(_ results: [Result?], for path: Path, wanted: Kind, _ write: (Result) -> Void) throws(JSONError)
+    func answer<Result>(_ results: [Result?], for path: Path, wanted: JSONType, _ write: (Result) -> Void)
+        throws(JSONError)
     {
         guard path.isLegacy else { return reply.each(results, write) }
         guard let last = results.last(where: { $0 != nil }) ?? nil else { throw path.noMatch(wanted: wanted) }

@@ -165,7 +165,7 @@ extension JSONCommands {
             let (path, index) = (try call.path(2), try call.position(3) ?? -1)
             let results = try call.editEach(path, .json("json.arrpop")) { (value, work) throws(JSONError) -> [UInt8]? in
                 guard let count = value.elementCount else { return nil }
-                let step = Step.index(max(0, min(index < 0 ? index + count : index, count - 1)))
+                let step = PathStep.index(max(0, min(index < 0 ? index + count : index, count - 1)))
                 var text: [UInt8] = []
                 try value.node.child(step)?.write(to: &text, work: &work)
                 value.removeChild(step)

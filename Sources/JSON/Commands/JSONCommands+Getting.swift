@@ -35,8 +35,8 @@ extension JSONCommands {
         }
     )
 
-    private static func layoutAndPaths(_ call: Call) throws(JSONError) -> (Layout, [Path]) {
-        var (layout, paths, pathByteCount) = (Layout(), [Path](), 0)
+    private static func layoutAndPaths(_ call: Call) throws(JSONError) -> (TextFormat, [Path]) {
+        var (layout, paths, pathByteCount) = (TextFormat(), [Path](), 0)
         var options = OptionReader(call, from: 2)
         func takeValue() throws(JSONError) -> [UInt8] {
             guard let value = options.word() else { throw .command(.wrongArity) }
@@ -62,7 +62,7 @@ extension JSONCommands {
     }
 
     /// Writes an object whose names are the paths.
-    private static func write(_ paths: [Path], of root: Node, to text: inout [UInt8], work: inout Work)
+    private static func write(_ paths: [Path], of root: JSONNode, to text: inout [UInt8], work: inout Work)
         throws(JSONError)
     {
         let areLegacy = paths.allSatisfy(\.isLegacy)
@@ -80,8 +80,8 @@ extension JSONCommands {
 
     /// Writes an array of the selected values, or only the first value. Returns false if that one is missing.
     private static func write(
-        _ query: Query,
-        of root: Node,
+        _ query: PathQuery,
+        of root: JSONNode,
         onlyFirst: Bool,
         to text: inout [UInt8],
         work: inout Work
@@ -149,7 +149,7 @@ extension JSONCommands {
         }
     )
 
-    private static func write(_ node: Node, to reply: ReplyBuffer) {
+    private static func write(_ node: JSONNode, to reply: ReplyBuffer) {
         switch node.kind {
         case .null: reply.null()
         case .boolean: reply.simple("\(node.isTrue)")
@@ -170,7 +170,7 @@ extension JSONCommands {
     }
 }
 
-extension Node {
+extension JSONNode {
     func write(to text: inout [UInt8], work: inout Work) throws(JSONError) {
         try work.write(byteCount: usedBytes)
         write(to: &text)
@@ -178,5 +178,5 @@ extension Node {
 }
 
 extension ReplyBuffer {
-    func name(of member: Node) { member.name.withBytes { $0.withUnescaped { bulk($0) } } }
+    func name(of member: JSONNode) { member.name.withBytes { $0.withUnescaped { bulk($0) } } }
 }

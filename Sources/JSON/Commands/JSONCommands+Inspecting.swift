@@ -137,13 +137,13 @@ extension JSONCommands {
         }
     )
 
-    private static func first(of nodes: [Node], _ kind: Kind, _ path: Path) throws(JSONError) -> Node {
+    private static func first(of nodes: [JSONNode], _ kind: JSONType, _ path: Path) throws(JSONError) -> JSONNode {
         guard let node = nodes.first else { throw path.noMatch() }
         guard node.kind == kind else { throw .wrongKind(expected: kind, found: node.kind) }
         return node
     }
 
-    private static func answerCounts(of nodes: [Node], _ kind: Kind, _ call: Call) {
+    private static func answerCounts(of nodes: [JSONNode], _ kind: JSONType, _ call: Call) {
         call.reply.each(nodes.map { $0.kind == kind ? $0.count : nil }) { call.reply.integer($0) }
     }
 
@@ -155,7 +155,7 @@ extension JSONCommands {
 
 extension Call {
     /// Returns the values that `path` selects, and the work so far; nil if the key does not exist.
-    func select(_ path: Path, ofKeyAt index: Int = 1) throws(JSONError) -> (nodes: [Node], work: Work)? {
+    func select(_ path: Path, ofKeyAt index: Int = 1) throws(JSONError) -> (nodes: [JSONNode], work: Work)? {
         guard let root = try readDocument(key(index)) else { return nil }
         var work = Work(for: self, documentBytes: root.usedBytes)
         return (try path.query.nodes(in: root, work: &work), work)

@@ -50,14 +50,14 @@ extension Call {
     }
 
     /// The arguments at `indices` as JSON.
-    func values(_ indices: some Sequence<Int>) throws(JSONError) -> [Reader.Parsed] {
+    func values(_ indices: some Sequence<Int>) throws(JSONError) -> [JSONParser.Parsed] {
         try prepare(forSteps: indices.reduce(0) { $0 + 4 + arguments[$1].count / 16 })
         return try indices.map { (index) throws(JSONError) in try value(index) }
     }
 
-    func value(_ index: Int) throws(JSONError) -> Reader.Parsed {
+    func value(_ index: Int) throws(JSONError) -> JSONParser.Parsed {
         try prepare(forSteps: arguments[index].count / 16)
-        return try Reader.read(arguments[index], greatestDepth: greatestDocumentDepth)
+        return try JSONParser.read(arguments[index], greatestDepth: greatestDocumentDepth)
     }
 
     var greatestDocumentDepth: Int { host.isReplaying ? Document.greatestForeignDepth : Document.greatestDepth }
@@ -73,7 +73,7 @@ extension Call {
         if arguments.count > count { throw .command(.wrongArity) }
     }
 
-    func readDocument(_ key: Key) throws(JSONError) -> Node? {
+    func readDocument(_ key: Key) throws(JSONError) -> JSONNode? {
         do { return try readBox(key, of: Document.self)?.value.root.node } catch { throw .wrongType }
     }
 

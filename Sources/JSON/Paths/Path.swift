@@ -7,41 +7,41 @@ struct Path {
     let text: Bytes
     /// A legacy path does not begin with `$`. It gives one reply, and an error if nothing fits.
     let isLegacy: Bool
-    let query: Query
+    let query: PathQuery
 
     var isRoot: Bool { query.isRoot }
 
     /// The path of a command that names none.
     static var legacyRoot: Path {
         let dot: StaticString = "."
-        return unsafe Path(text: Bytes(base: dot.utf8Start, count: 1), isLegacy: true, query: Query())
+        return unsafe Path(text: Bytes(base: dot.utf8Start, count: 1), isLegacy: true, query: PathQuery())
     }
 
-    func noMatch(wanted: Kind? = nil) -> JSONError {
+    func noMatch(wanted: JSONType? = nil) -> JSONError {
         let prefix = !isLegacy ? "" : text[0] == .dot ? "$" : "$."
         return .noMatch(path: isRoot ? Array("$".utf8) : prefix.utf8 + text.array, wanted: wanted)
     }
 }
 
-struct Query {
+struct PathQuery {
     /// Whether the query begins at the value that a filter tests, and not at the root.
     var isRelative = false
     /// The first segments, as far as each selects at most one value. Most paths have no others.
-    private(set) var steps: [Step] = []
-    private(set) var segments: [Segment] = []
+    private(set) var steps: [PathStep] = []
+    private(set) var segments: [PathSegment] = []
 
     var isSingular: Bool { segments.isEmpty }
     var isRoot: Bool { steps.isEmpty && isSingular }
 
     init(isRelative: Bool = false) { self.isRelative = isRelative }
 
-    mutating func append(_ step: Step) {
-        guard isSingular else { return segments.append(Segment(selectors: [.child(step)], isDescendant: false)) }
+    mutating func append(_ step: PathStep) {
+        guard isSingular else { return segments.append(PathSegment(selectors: [.child(step)], isDescendant: false)) }
         if steps.isEmpty { steps.reserveCapacity(4) }
         steps.append(step)
     }
 
-    mutating func append(_ segment: Segment) {
+    mutating func append(_ segment: PathSegment) {
         guard !segment.isDescendant, segment.selectors.count == 1, case .child(let step) = segment.selectors[0] else {
             return segments.append(segment)
         }
@@ -49,28 +49,28 @@ struct Query {
     }
 }
 
-struct Segment {
-    let selectors: [Selector]
+struct PathSegment {
+    let selectors: [PathSelector]
     /// Whether the selectors also apply to all values inside, as after `..`.
     let isDescendant: Bool
 }
 
-enum Selector {
-    case child(Step)
+enum PathSelector {
+    case child(PathStep)
     case wildcard
     case slice(start: Int?, end: Int?, step: Int)
-    case filter(Condition)
+    case filter(FilterCondition)
 }
 
-indirect enum Condition {
+indirect enum FilterCondition {
     enum Comparison { case equal, unequal, less, lessOrEqual, greater, greaterOrEqual }
     /// The functions `match` and `search`, and the operator `=~` of Redis.
     enum PatternUse { case match, search, `operator` }
 
-    case any([Condition])
-    case all([Condition])
-    case not(Condition)
-    case exists(Query)
+    case any([FilterCondition])
+    case all([FilterCondition])
+    case not(FilterCondition)
+    case exists(PathQuery)
     case compare(Operand, Comparison, Operand)
     case matches(Operand, pattern: Operand, PatternUse)
 }
@@ -79,7 +79,7 @@ indirect enum Condition {
 indirect enum Operand {
     case literal(Piece)
     /// The only value that the query selects.
-    case value(Query)
+    case value(PathQuery)
     case length(Operand)
-    case count(Query)
+    case count(PathQuery)
 }

@@ -5,23 +5,23 @@ internal import ApusProtocol
 extension PathParser {
     /// A part of a condition, before its place decides whether it must be a test or a value.
     private enum Term {
-        case query(Query)
+        case query(PathQuery)
         case operand(Operand)
-        case condition(Condition)
+        case condition(FilterCondition)
     }
 
     private static var greatestNesting: Int { 32 }
     /// The longer signs come first.
-    private static let comparisons: [(sign: String, comparison: Condition.Comparison)] = [
+    private static let comparisons: [(sign: String, comparison: FilterCondition.Comparison)] = [
         ("==", .equal), ("!=", .unequal), ("<=", .lessOrEqual), (">=", .greaterOrEqual), ("<", .less), (">", .greater),
     ]
 
-    mutating func readCondition() throws(JSONError) -> Condition {
+    mutating func readCondition() throws(JSONError) -> FilterCondition {
         try enter()
         defer { nesting -= 1 }
-        var alternatives: [Condition] = []
+        var alternatives: [FilterCondition] = []
         repeat {
-            var parts: [Condition] = []
+            var parts: [FilterCondition] = []
             repeat { parts.append(try readBasicCondition()) } while take("&&")
             alternatives.append(parts.count == 1 ? parts[0] : .all(parts))
         } while take("||")
@@ -33,7 +33,7 @@ extension PathParser {
         guard nesting <= Self.greatestNesting else { throw failure("nested more than 32 levels deep") }
     }
 
-    private mutating func readBasicCondition() throws(JSONError) -> Condition {
+    private mutating func readBasicCondition() throws(JSONError) -> FilterCondition {
         let isNegated = take("!")
         if take("(") {
             let condition = try readCondition()
@@ -49,7 +49,7 @@ extension PathParser {
         return try test(term)
     }
 
-    private func test(_ term: Term) throws(JSONError) -> Condition {
+    private func test(_ term: Term) throws(JSONError) -> FilterCondition {
         switch term {
         case .query(let query): .exists(query)
         case .condition(let condition): condition
@@ -68,7 +68,7 @@ extension PathParser {
 
     private mutating func readOperand() throws(JSONError) -> Operand { try operand(try readTerm()) }
 
-    private mutating func readQuery() throws(JSONError) -> Query {
+    private mutating func readQuery() throws(JSONError) -> PathQuery {
         guard case .query(let query) = try readTerm() else { throw failure("expected a path") }
         return query
     }
@@ -77,7 +77,7 @@ extension PathParser {
         skipSpace()
         switch next {
         case "@", "$":
-            var query = Query(isRelative: next == "@")
+            var query = PathQuery(isRelative: next == "@")
             offset += 1
             try readSegments(into: &query)
             return .query(query)
@@ -87,7 +87,7 @@ extension PathParser {
             while isInWord { offset += 1 }
             let word = text[start..<offset]
             if next == "(" { return try readCall(of: word.text) }
-            guard let literal = try? Reader.read(word, greatestDepth: 0) else {
+            guard let literal = try? JSONParser.read(word, greatestDepth: 0) else {
                 throw .invalidPath("expected a value, a path or a function", offset: start)
             }
             return .operand(.literal(literal.value))

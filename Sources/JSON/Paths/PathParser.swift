@@ -25,7 +25,7 @@ struct PathParser {
         let second = self[1]
         let isLegacy =
             next != "$" || !(text.count == 1 || second == .dot || second == .arrayStart || second.isWhiteSpace)
-        var query = Query()
+        var query = PathQuery()
         if !isLegacy || text.count == 1 && next == "." {
             offset += 1
         } else if next != ".", next != "[" {
@@ -57,7 +57,7 @@ struct PathParser {
 
     // MARK: Segments
 
-    mutating func readSegments(into query: inout Query) throws(JSONError) {
+    mutating func readSegments(into query: inout PathQuery) throws(JSONError) {
         while true {
             let end = offset
             skipSpace()
@@ -65,27 +65,27 @@ struct PathParser {
             let isDescendant = next == "." && self[1] == .dot
             if next == "." { offset += isDescendant ? 2 : 1 }
             if next == "[" {
-                query.append(Segment(selectors: try readBrackets(), isDescendant: isDescendant))
+                query.append(PathSegment(selectors: try readBrackets(), isDescendant: isDescendant))
             } else if next == "*" {
                 offset += 1
-                query.append(Segment(selectors: [.wildcard], isDescendant: isDescendant))
+                query.append(PathSegment(selectors: [.wildcard], isDescendant: isDescendant))
             } else if isDescendant {
-                query.append(Segment(selectors: [.child(.name(try readShortName()))], isDescendant: true))
+                query.append(PathSegment(selectors: [.child(.name(try readShortName()))], isDescendant: true))
             } else {
                 query.append(.name(try readShortName()))
             }
         }
     }
 
-    private mutating func readBrackets() throws(JSONError) -> [Selector] {
+    private mutating func readBrackets() throws(JSONError) -> [PathSelector] {
         offset += 1
-        var selectors: [Selector] = []
+        var selectors: [PathSelector] = []
         repeat { selectors.append(try readSelector()) } while take(",")
         guard take("]") else { throw failure("expected , or ]") }
         return selectors
     }
 
-    private mutating func readSelector() throws(JSONError) -> Selector {
+    private mutating func readSelector() throws(JSONError) -> PathSelector {
         skipSpace()
         switch next {
         case "\"", "'": return .child(.name(try readQuoted()))

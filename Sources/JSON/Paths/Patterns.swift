@@ -5,16 +5,16 @@ internal import ApusProtocol
 
 struct Patterns {
     /// An invalid pattern has no expression, and matches nothing.
-    private var known: [(source: [UInt8], use: Condition.PatternUse, expression: RegularExpression?)] = []
+    private var known: [(source: [UInt8], use: FilterCondition.PatternUse, expression: RegularExpression?)] = []
 
     private static var greatestKnownCount: Int { 16 }
     /// The steps that compiling counts for.
     private static var compilingWork: Int { 2000 }
 
     mutating func matches(
-        _ text: Node,
-        _ pattern: Node,
-        _ use: Condition.PatternUse,
+        _ text: JSONNode,
+        _ pattern: JSONNode,
+        _ use: FilterCondition.PatternUse,
         work: inout Work
     ) throws(JSONError) -> Bool {
         try work.touch(byteCount: pattern.usedBytes)
@@ -26,7 +26,7 @@ struct Patterns {
 
     private mutating func expression(
         _ source: [UInt8],
-        _ use: Condition.PatternUse,
+        _ use: FilterCondition.PatternUse,
         work: inout Work
     ) throws(JSONError) -> RegularExpression? {
         if let found = known.first(where: { $0.use == use && $0.source == source }) { return found.expression }

@@ -2,7 +2,7 @@
 
 internal import ApusProtocol
 
-/// The input cannot be trusted. Nor can the output, which must pass `Reader`.
+/// The input cannot be trusted. Nor can the output, which must pass `JSONParser`.
 struct CBORReader {
     struct Malformed: Error {}
 

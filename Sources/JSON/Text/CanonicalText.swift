@@ -6,7 +6,7 @@
 internal import ApusProtocol
 
 /// The types of JSON.TYPE.
-enum Kind {
+enum JSONType {
     case null, boolean, integer, number, string, array, object
 
     var name: StaticString {
@@ -26,7 +26,7 @@ enum Kind {
 }
 
 /// Leads from a container to one of its values.
-enum Step: Equatable {
+enum PathStep: Equatable {
     /// In canonical text, without quotes.
     case name([UInt8])
     /// A negative index counts from the end.
@@ -57,7 +57,7 @@ extension UInt8 {
 
 extension Bytes {
     /// The type of the value that is the whole text. It must not be a placeholder.
-    var kind: Kind {
+    var kind: JSONType {
         switch Unicode.Scalar(self[0]) {
         case "{": return .object
         case "[": return .array
@@ -140,7 +140,7 @@ extension Bytes {
     }
 
     /// Returns the place of a value in the container that is the whole text.
-    func range(of step: Step) -> Range<Int>? {
+    func range(of step: PathStep) -> Range<Int>? {
         switch step {
         case .index(let index):
             guard self[0] == .arrayStart else { return nil }

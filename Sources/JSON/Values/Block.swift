@@ -6,7 +6,7 @@
 internal import ApusProtocol
 
 struct Block: Sendable {
-    let kind: Kind
+    let kind: JSONType
     private(set) var rope: Rope
     private var names = NameIndex()
     /// The number of elements or members, or of the bytes in a string.
@@ -21,13 +21,13 @@ struct Block: Sendable {
         kind = value.node.kind
         switch kind {
         case .array:
-            rope = Rope(Chunk.cutting(value))
+            rope = Rope(RopeChunk.cutting(value))
             count = rope.totals.weight
         case .object:
-            rope = Rope([Chunk(whole: Piece(canonical: "{}"), count: 0)])
+            rope = Rope([RopeChunk(whole: Piece(canonical: "{}"), count: 0)])
             value.text.withBytes { setMembers($0, blocks: value.blocks) }
         default:
-            rope = Rope([Chunk(whole: value, count: 1)])
+            rope = Rope([RopeChunk(whole: value, count: 1)])
             count = value.node.count
         }
     }
@@ -51,7 +51,7 @@ struct Block: Sendable {
         return whole
     }
 
-    func child(_ step: Step) -> Node? {
+    func child(_ step: PathStep) -> JSONNode? {
         switch step {
         case .name(let name):
             return names.chunks(for: name).lazy.compactMap { rope.chunk(at: $0).chunk.piece.node.child(step) }.first
@@ -61,7 +61,7 @@ struct Block: Sendable {
         }
     }
 
-    mutating func editChild(_ step: Step, _ body: (inout Piece) -> Void) -> Bool {
+    mutating func editChild(_ step: PathStep, _ body: (inout Piece) -> Void) -> Bool {
         switch step {
         case .name(let name):
             return editChunk(having: name) { $0.piece.editChild(step, body) } != nil
@@ -75,7 +75,7 @@ struct Block: Sendable {
         }
     }
 
-    mutating func removeChild(_ step: Step) -> Bool {
+    mutating func removeChild(_ step: PathStep) -> Bool {
         switch step {
         case .name(let name): return removeMember(name)
         case .index(let index):
@@ -95,7 +95,7 @@ struct Block: Sendable {
             if chunk.isPacked, offset == chunk.count {
                 var tail = Piece(canonical: "[]")
                 tail.insert(elements, at: 0)
-                return [chunk] + Chunk.cutting(tail)
+                return [chunk] + RopeChunk.cutting(tail)
             }
             chunk.insert(elements, at: offset)
             return chunk.replacement
@@ -125,9 +125,9 @@ struct Block: Sendable {
 
     mutating func appendMember(_ name: [UInt8], _ value: Piece) {
         rope.edit(at: rope.totals.weight - 1) { last, _ in
-            let fits = last.count < Self.membersPerChunk && last.size + name.count + value.size < Chunk.usualSize
+            let fits = last.count < Self.membersPerChunk && last.size + name.count + value.size < RopeChunk.usualSize
             guard fits || last.count == 0 else {
-                var next = Chunk(whole: Piece(canonical: "{}"), count: 1)
+                var next = RopeChunk(whole: Piece(canonical: "{}"), count: 1)
                 next.piece.appendMember(name, value)
                 return [last, next]
             }
@@ -153,7 +153,7 @@ struct Block: Sendable {
     }
 
     /// Offers `body` the chunks that may have a name, until it returns true. Returns the number of that chunk.
-    private mutating func editChunk(having name: [UInt8], _ body: (inout Chunk) -> Bool) -> Int? {
+    private mutating func editChunk(having name: [UInt8], _ body: (inout RopeChunk) -> Bool) -> Int? {
         for number in names.chunks(for: name) {
             var isFound = false
             rope.edit(at: number) { chunk, _ in

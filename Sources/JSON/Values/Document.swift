@@ -20,7 +20,7 @@ struct Document {
     init(_ root: Piece) { self.root = root }
 
     /// Lets `body` change the value at the end of `steps`, if there is one.
-    mutating func edit(at steps: [Step], _ body: (inout Piece) -> Void) {
+    mutating func edit(at steps: [PathStep], _ body: (inout Piece) -> Void) {
         root.edit(at: steps[...], body)
         root.normalize()
     }
@@ -68,7 +68,7 @@ extension Document: StoredValue {
         if decoder.moduleEncoding == 4 {
             text = .owned(text.withBytes { try? CBORReader.text(of: $0, greatestDepth: depth) } ?? [])
         }
-        guard let root = text.withBytes({ try? Reader.read($0, greatestDepth: depth).value }) else {
+        guard let root = text.withBytes({ try? JSONParser.read($0, greatestDepth: depth).value }) else {
             throw .brokenCollection(offset: start)
         }
         self.init(root)

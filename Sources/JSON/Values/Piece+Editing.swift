@@ -6,14 +6,14 @@ internal import ApusProtocol
 
 extension Piece {
     /// Lets `body` change the value at the end of `steps`, if there is one.
-    mutating func edit(at steps: ArraySlice<Step>, _ body: (inout Piece) -> Void) {
+    mutating func edit(at steps: ArraySlice<PathStep>, _ body: (inout Piece) -> Void) {
         guard let step = steps.first else { return body(&self) }
         editChild(step) { $0.edit(at: steps.dropFirst(), body) }
     }
 
     /// Returns whether the value exists.
     @discardableResult
-    mutating func editChild(_ step: Step, _ body: (inout Piece) -> Void) -> Bool {
+    mutating func editChild(_ step: PathStep, _ body: (inout Piece) -> Void) -> Bool {
         if isBlock { return blocks[0].editChild(step, body) }
         guard let range = text.withBytes({ $0.range(of: step) }) else { return false }
         let indices = blockIndices(in: range)
@@ -32,7 +32,7 @@ extension Piece {
 
     /// Returns whether the value existed.
     @discardableResult
-    mutating func removeChild(_ step: Step) -> Bool {
+    mutating func removeChild(_ step: PathStep) -> Bool {
         if isBlock { return blocks[0].removeChild(step) }
         guard let range = text.withBytes({ $0.range(of: step) }) else { return false }
         let nameLength = if case .name(let name) = step { name.count + #""":"#.utf8.count } else { 0 }
@@ -60,7 +60,7 @@ extension Piece {
     }
 
     /// - Source: RFC 7396.
-    mutating func merge(_ patch: Node) {
+    mutating func merge(_ patch: JSONNode) {
         guard patch.kind == .object else { return self = patch.value }
         if node.kind != .object { self = Piece(canonical: "{}") }
         for member in patch.children {
@@ -105,7 +105,7 @@ extension Piece {
 
     // MARK: Strings
 
-    mutating func appendString(_ suffix: Node) {
+    mutating func appendString(_ suffix: JSONNode) {
         suffix.withEscapedString { suffix in
             if isBlock { return blocks[0].appendString(suffix) }
             text.splice(text.count - 1..<text.count - 1, with: suffix.array)

@@ -18,7 +18,7 @@ struct Piece: Sendable {
 
     var size: Int { Self.size(textCount: text.count, blockCount: blocks.count) }
     var isBlock: Bool { text[0] == .placeholder }
-    var node: Node { Node(self, at: text.indices) }
+    var node: JSONNode { JSONNode(self, at: text.indices) }
     var usedBytes: Int { blocks.reduce(text.usedBytes + blocks.usedBytes) { $0 + $1.usedBytes } }
 
     /// Moves a large value into a block, and a small one out of it.

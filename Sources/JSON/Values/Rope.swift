@@ -16,36 +16,36 @@ struct Rope: Sendable {
         }
     }
 
-    private var chunks: [Chunk] = []
+    private var chunks: [RopeChunk] = []
     private var branches: [Rope] = []
     private(set) var totals = Totals()
 
     private static var greatestWidth: Int { 32 }
 
-    init(_ chunks: [Chunk]) {
+    init(_ chunks: [RopeChunk]) {
         self.init(chunks: chunks, branches: [])
         while width > Self.greatestWidth { self = Rope(chunks: [], branches: parts) }
     }
 
-    private init(chunks: [Chunk], branches: [Rope]) {
+    private init(chunks: [RopeChunk], branches: [Rope]) {
         (self.chunks, self.branches) = (chunks, branches)
         for chunk in chunks { totals.add(chunk.totals) }
         for branch in branches { totals.add(branch.totals) }
     }
 
     /// Returns the chunk that has a position, and the position within it. The end belongs to the last chunk.
-    func chunk(at position: Int) -> (chunk: Chunk, offset: Int) {
+    func chunk(at position: Int) -> (chunk: RopeChunk, offset: Int) {
         let (index, offset) = locate(position)
         return branches.isEmpty ? (chunks[index], offset) : branches[index].chunk(at: offset)
     }
 
-    func forEach(_ body: (Chunk) -> Void) {
+    func forEach(_ body: (RopeChunk) -> Void) {
         chunks.forEach(body)
         for branch in branches { branch.forEach(body) }
     }
 
     /// Lets `body` change the chunk that has a position. If it returns chunks, these replace that one.
-    mutating func edit(at position: Int, _ body: (inout Chunk, _ offset: Int) -> [Chunk]?) {
+    mutating func edit(at position: Int, _ body: (inout RopeChunk, _ offset: Int) -> [RopeChunk]?) {
         descend(to: position, body)
         while width > Self.greatestWidth { self = Rope(chunks: [], branches: parts) }
         while branches.count == 1 { self = branches[0] }
@@ -89,7 +89,7 @@ struct Rope: Sendable {
         return (width - 1, offset)
     }
 
-    private mutating func descend(to position: Int, _ body: (inout Chunk, Int) -> [Chunk]?) {
+    private mutating func descend(to position: Int, _ body: (inout RopeChunk, Int) -> [RopeChunk]?) {
         let (index, offset) = locate(position)
         if branches.isEmpty {
             totals.add(chunks[index].totals, times: -1)
@@ -108,6 +108,6 @@ struct Rope: Sendable {
     }
 }
 
-extension Chunk {
+extension RopeChunk {
     fileprivate var totals: Rope.Totals { Rope.Totals(weight: weight, size: size, usedBytes: usedBytes) }
 }

@@ -261,7 +261,7 @@ enum DefinitionCommands {
         guard deletesKeys, call.catalog.item(named: given) != nil else { return try apply(change, call) }
         let (host, catalog) = (try sharingHost(call), call.catalog)
         let deletion = Submission(
-            type: DeletionRequest.self,
+            type: DropDocumentsRequest.self,
             words: [Array(dropDocuments.name), given],
             user: call.userName
         )
@@ -292,7 +292,7 @@ enum DefinitionCommands {
         categories: ["search", "dangerous"],
         scope: .allValues,
         syntax: "<index> [<order>...]",
-        Command.reportingErrors { try SearchCommands.submit(DeletionRequest.self, $0) }
+        Command.reportingErrors { try SearchCommands.submit(DropDocumentsRequest.self, $0) }
     )
 
     // MARK: Reading

@@ -36,7 +36,7 @@ enum SearchCommands {
     ]
 
     private static func request(
-        _ type: any Request.Type,
+        _ type: any IndexRequest.Type,
         _ name: String,
         _ summary: String,
         arity: Command.Arity,
@@ -59,7 +59,7 @@ enum SearchCommands {
     }
 
     /// Runs the request of a client, or that of another node.
-    static func submit(_ type: any Request.Type, _ call: Call) throws {
+    static func submit(_ type: any IndexRequest.Type, _ call: Call) throws {
         var words = call.arguments.arrays
         let scatterRequest = try ScatterRequest.take(from: &words, call)
         let submission = Submission(type: type, words: words, user: call.userName)

@@ -166,7 +166,7 @@ extension QueryParser {
     mutating func nearest() throws {
         try cursor.expect("[")
         try cursor.expect("knn")
-        let count = try value().integer(for: "KNN", in: 0...Plan.rowLimit)
+        let count = try value().integer(for: "KNN", in: 0...QueryPlan.rowLimit)
         try cursor.expect("@")
         let name = try fieldName()
         try cursor.expect("$")

@@ -4,8 +4,8 @@ internal import ApusCommands
 internal import ApusProtocol
 internal import ApusScatterGather
 
-struct AggregateRequest: Request {
-    private(set) var plan: Plan?
+struct AggregateRequest: IndexRequest {
+    private(set) var plan: QueryPlan?
     private let columns: [(name: [UInt8], column: Int)]
     private let setting: RequestSetting
     private var cursor: (count: Int, idleMilliseconds: Int)?
@@ -76,7 +76,7 @@ struct AggregateRequest: Request {
             case .filter, .group: false
             }
         }
-        let table = try Table(rows, columns: columns, total: keepsTotal ? total : rows.count, budget)
+        let table = try ResultTable(rows, columns: columns, total: keepsTotal ? total : rows.count, budget)
         guard let (count, idle) = cursor else { return table.write(to: reply) }
         let cursor = Cursors.Cursor(
             table: table,

@@ -6,8 +6,8 @@ internal import ApusScatterGather
 internal import ApusSystem
 internal import ApusVectorSets
 
-struct HybridRequest: Request {
-    private(set) var plan: Plan?
+struct HybridRequest: IndexRequest {
+    private(set) var plan: QueryPlan?
     private var columns: [(name: [UInt8], column: Int)] = []
     private var fusion = Fusion()
     /// The names of scores, by their column.
@@ -91,7 +91,7 @@ struct HybridRequest: Request {
             }
             similarity.reach =
                 method == "KNN"
-                ? .nearest(try value.integer(for: "K", in: 0...Plan.rowLimit))
+                ? .nearest(try value.integer(for: "K", in: 0...QueryPlan.rowLimit))
                 : .radius(try value.number(for: "RADIUS"))
             similarity.options = all.filter { $0.name != needed }
         }
@@ -111,7 +111,7 @@ struct HybridRequest: Request {
         var (constant, alpha, beta) = (60.0, 0.3, 0.7)
         for (name, value) in try pairs(&words, for: method, column: Fusion.Column.combined) {
             switch name {
-            case "WINDOW": fusion.window = try value.integer(for: name, in: 1...Plan.rowLimit)
+            case "WINDOW": fusion.window = try value.integer(for: name, in: 1...QueryPlan.rowLimit)
             case "CONSTANT" where method == "RRF": constant = try value.number(for: name)
             case "ALPHA" where method == "LINEAR": alpha = try value.number(for: name)
             case "BETA" where method == "LINEAR": beta = try value.number(for: name)
@@ -160,7 +160,7 @@ struct HybridRequest: Request {
         _ steps: [(keyword: String, arguments: OptionReader)],
         _ options: QueryOptions,
         _ schema: Schema
-    ) throws -> Plan {
+    ) throws -> QueryPlan {
         var builder = PipelineBuilder(schema, options, columnCount: Fusion.Column.count)
         let loads = steps.contains { $0.keyword == "LOAD" }
         if !loads { try builder.add(Property.keyName, from: .key) }
@@ -179,7 +179,7 @@ struct HybridRequest: Request {
 
     func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let (rows, total) = try plan?.combine(parts, budget) else { return }
-        let table = try Table(rows, columns: columns, total: total, budget)
+        let table = try ResultTable(rows, columns: columns, total: total, budget)
         reply.map(4)
         reply.simple("total_results")
         reply.integer(total)

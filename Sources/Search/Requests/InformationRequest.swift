@@ -6,7 +6,7 @@ internal import ApusProtocol
 internal import ApusScatterGather
 internal import ApusVectorSets
 
-struct InformationRequest: Request {
+struct InformationRequest: IndexRequest {
     /// The columns of a shard's only row.
     private enum Figure: Int, CaseIterable {
         case failures, terms, postingBytes, segmentBytes, vectorBytes, unlinkedVectors, segments

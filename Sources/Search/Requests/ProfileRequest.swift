@@ -5,13 +5,13 @@ internal import ApusProtocol
 internal import ApusScatterGather
 internal import ApusSystem
 
-struct ProfileRequest: Request {
-    private let inner: any Request
+struct ProfileRequest: IndexRequest {
+    private let inner: any IndexRequest
     private let schema: Schema
     private let startTime = Clock.monotonicNanoseconds()
 
     init(_ words: inout OptionReader, _ setting: RequestSetting) throws {
-        let type: any Request.Type =
+        let type: any IndexRequest.Type =
             switch try words.word(for: "FT.PROFILE").keyword {
             case "SEARCH": SearchRequest.self
             case "AGGREGATE": AggregateRequest.self
@@ -24,7 +24,7 @@ struct ProfileRequest: Request {
         (inner, schema) = (try type.init(&words, setting), setting.schema)
     }
 
-    var plan: Plan? { inner.plan }
+    var plan: QueryPlan? { inner.plan }
 
     func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         if reply.version == 3 { reply.map(2) } else { reply.array(2) }

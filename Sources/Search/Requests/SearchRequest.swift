@@ -4,7 +4,7 @@ internal import ApusCommands
 internal import ApusProtocol
 internal import ApusScatterGather
 
-struct SearchRequest: Request {
+struct SearchRequest: IndexRequest {
     private struct Options {
         var query: QueryOptions
         var (offset, count) = (0, 10)
@@ -26,7 +26,7 @@ struct SearchRequest: Request {
         static let firstDistance = 3
     }
 
-    private(set) var plan: Plan?
+    private(set) var plan: QueryPlan?
     private let options: Options
     private var columns: [(name: [UInt8], column: Int)] = []
 
@@ -37,7 +37,7 @@ struct SearchRequest: Request {
         var query = try QueryParser.parse(text, schema, options.query)
         if !options.filters.isEmpty { query.root = .all([query.root] + options.filters, nil) }
         var (plan, subquery) = (
-            Plan(), Subquery(query: query, options: options.query, keys: options.keys, payload: options.payload)
+            QueryPlan(), Subquery(query: query, options: options.query, keys: options.keys, payload: options.payload)
         )
         for vectorClause in query.vectorClauses.indices {
             plan.sources[Column.firstDistance + vectorClause] = .distance(vectorClause: vectorClause)
@@ -90,11 +90,13 @@ struct SearchRequest: Request {
                 guard try options.query.take(option, &words, schema) else { throw SearchError.unknownArgument(word) }
             }
         }
-        guard options.offset + options.count <= Plan.rowLimit else {
-            throw SearchError("LIMIT exceeds maximum of \(Plan.rowLimit)")
+        guard options.offset + options.count <= QueryPlan.rowLimit else {
+            throw SearchError("LIMIT exceeds maximum of \(QueryPlan.rowLimit)")
         }
-        guard options.returned?.count ?? 0 <= Plan.columnLimit, options.filters.count <= Plan.stepLimit else {
-            throw SearchError("ERR A query has at most \(Plan.columnLimit) properties and \(Plan.stepLimit) filters")
+        guard options.returned?.count ?? 0 <= QueryPlan.columnLimit, options.filters.count <= QueryPlan.stepLimit else {
+            throw SearchError(
+                "ERR A query has at most \(QueryPlan.columnLimit) properties and \(QueryPlan.stepLimit) filters"
+            )
         }
         guard
             !options.highlighter.isWanted || schema.definition.options.isDisjoint(with: [.noOffsets, .noHighlighting])
@@ -115,10 +117,12 @@ struct SearchRequest: Request {
     }
 
     /// Without SORTBY, the order is that of the scores. Only the nearest vectors without words go by their distance.
-    private func addOrder(_ plan: inout Plan, _ subquery: inout Subquery, _ schema: Schema) throws {
+    private func addOrder(_ plan: inout QueryPlan, _ subquery: inout Subquery, _ schema: Schema) throws {
         let (query, limit) = (subquery.query, options.offset + options.count)
         let scoresDiffer = query.root.hasWords || !options.query.scorer.usesWords || schema.scoreProperty != nil
-        var (key, order) = (Step.SortKey(column: Column.score, isAscending: false), Subquery.Order?.some(.score))
+        var (key, order) = (
+            PipelineStep.SortKey(column: Column.score, isAscending: false), Subquery.Order?.some(.score)
+        )
         if let (name, isAscending) = options.order {
             let vectorClause = query.vectorClauses.firstIndex { $0.name == name }
             guard vectorClause != nil || schema.number(ofField: name) != nil || name == Property.keyName else {
@@ -137,7 +141,7 @@ struct SearchRequest: Request {
         plan.steps = [.sort([key], limit: limit), .limit(offset: options.offset, count: options.count)]
     }
 
-    private mutating func addContent(_ plan: inout Plan, _ query: Query, _ schema: Schema) throws {
+    private mutating func addContent(_ plan: inout QueryPlan, _ query: Query, _ schema: Schema) throws {
         let implied = query.vectorClauses.compactMap(\.name) + (options.order.map { [$0.name] } ?? [])
         var names: Set<[UInt8]> = []
         for (property, name) in options.returned ?? implied.map({ ($0, $0) }) where names.insert(name).inserted {
@@ -165,7 +169,7 @@ struct SearchRequest: Request {
 
     func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let (rows, total) = try plan?.combine(parts, budget) else { return }
-        let table = try Table(rows, columns: columns, total: total, budget)
+        let table = try ResultTable(rows, columns: columns, total: total, budget)
         let greatest = parts.map(\.greatestScore).max() ?? 0
         let extras = [options.showsScores, options.showsPayloads, options.showsSortKeys, options.hasContent]
         table.write(to: reply, width: 1 + extras.count { $0 }) { row in

@@ -4,7 +4,7 @@ internal import ApusCommands
 internal import ApusProtocol
 internal import ApusScatterGather
 
-struct TagsRequest: Request {
+struct TagsRequest: IndexRequest {
     private let field: Int
 
     static func error(forUnknownIndex name: [UInt8]) -> SearchError { .unknownIndex }

@@ -28,7 +28,7 @@ indirect enum Expression: Sendable {
     case operation(Expression, Operator, Expression)
     /// `case(condition, then, else)`, which evaluates only one branch.
     case choice(Expression, Expression, Expression)
-    case call(Function, [Expression])
+    case call(ExpressionFunction, [Expression])
 
     func evaluate(_ row: Row, _ budget: Budget) throws -> Value {
         try budget.spend(5)
@@ -170,7 +170,7 @@ struct ExpressionParser {
             operands.append(try expression(from: 0, column))
         }
         if name == "case", operands.count == 3 { return .choice(operands[0], operands[1], operands[2]) }
-        guard let function = Function(rawValue: name) else {
+        guard let function = ExpressionFunction(rawValue: name) else {
             throw SearchError.unsupported("The function '\(word.shown)'")
         }
         guard function.arity.contains(operands.count) else {

@@ -27,11 +27,15 @@ struct Fusion {
     /// - Returns: the rows, the best first.
     func fuse(text: [Row], vectors: [Row], _ budget: Budget) throws -> [Row] {
         var (text, vectors) = (text, vectors)
-        try Step.sort([.init(column: Column.textScore, isAscending: false)], limit: window).run(on: &text, budget)
-        try Step.sort([.init(column: Column.vectorScore, isAscending: true)], limit: min(window, vectorCount)).run(
-            on: &vectors,
+        try PipelineStep.sort([.init(column: Column.textScore, isAscending: false)], limit: window).run(
+            on: &text,
             budget
         )
+        try PipelineStep.sort([.init(column: Column.vectorScore, isAscending: true)], limit: min(window, vectorCount))
+            .run(
+                on: &vectors,
+                budget
+            )
         let greatest = normalizesText ? text.first?[Column.textScore].number ?? 0 : 0
         var (rows, places) = ([Row](), [[UInt8]: Int]())
         func add(_ row: Row, rank: Int, score: Double, column: Int) {
@@ -67,7 +71,7 @@ struct Fusion {
                 column: Column.vectorScore
             )
         }
-        try Step.sort([.init(column: Column.combined, isAscending: false)], limit: nil).run(on: &rows, budget)
+        try PipelineStep.sort([.init(column: Column.combined, isAscending: false)], limit: nil).run(on: &rows, budget)
         return rows
     }
 }

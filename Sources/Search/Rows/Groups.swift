@@ -26,7 +26,7 @@ struct Groups {
                 continue
             }
             let elements = row[column].elements.isEmpty ? [.null] : row[column].elements
-            guard combinations.count * elements.count <= Plan.rowLimit else { throw StepMemory.tooManyRows }
+            guard combinations.count * elements.count <= QueryPlan.rowLimit else { throw StepMemory.tooManyRows }
             combinations = combinations.flatMap { values in elements.map { values + [$0] } }
         }
         try budget.spend(combinations.count * (80 + 30 * grouping.reducers.count))
@@ -110,7 +110,7 @@ struct Groups {
 /// Limits what one step of a query keeps in memory.
 struct StepMemory {
     static let tooManyRows = SearchError(
-        "ERR The query needs more than \(Plan.rowLimit) rows or groups. Narrow it, or add LIMIT"
+        "ERR The query needs more than \(QueryPlan.rowLimit) rows or groups. Narrow it, or add LIMIT"
     )
     private static let byteLimit = 1 << 30
 
@@ -118,7 +118,7 @@ struct StepMemory {
 
     mutating func takeRow(byteCount: Int) throws {
         rowCount += 1
-        guard rowCount <= Plan.rowLimit else { throw Self.tooManyRows }
+        guard rowCount <= QueryPlan.rowLimit else { throw Self.tooManyRows }
         try take(byteCount: byteCount)
     }
 

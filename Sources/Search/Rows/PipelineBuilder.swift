@@ -5,7 +5,7 @@ internal import ApusProtocol
 internal import ApusScatterGather
 
 struct PipelineBuilder {
-    private(set) var plan = Plan()
+    private(set) var plan = QueryPlan()
     /// The columns that the reply shows.
     private(set) var shown: [(name: [UInt8], column: Int)] = []
     private let schema: Schema
@@ -58,8 +58,8 @@ struct PipelineBuilder {
         -> Int
     {
         let column = column ?? exchange(&columnCount, with: columnCount + 1)
-        guard column < Plan.columnLimit else {
-            throw SearchError("ERR A query has at most \(Plan.columnLimit) properties")
+        guard column < QueryPlan.columnLimit else {
+            throw SearchError("ERR A query has at most \(QueryPlan.columnLimit) properties")
         }
         if let source { plan.sources[column] = source }
         if columns.updateValue(column, forKey: name) != nil, let place = shown.firstIndex(where: { $0.name == name }) {
@@ -84,8 +84,8 @@ struct PipelineBuilder {
 
     mutating func addStep(_ keyword: String, _ arguments: OptionReader) throws {
         var words = arguments
-        guard plan.steps.count < Plan.stepLimit else {
-            throw SearchError("ERR A query has at most \(Plan.stepLimit) steps")
+        guard plan.steps.count < QueryPlan.stepLimit else {
+            throw SearchError("ERR A query has at most \(QueryPlan.stepLimit) steps")
         }
         switch keyword {
         case "LOAD": try load(&words)
@@ -135,7 +135,7 @@ struct PipelineBuilder {
     }
 
     private mutating func sort(_ outer: inout OptionReader) throws {
-        var (words, keys) = (try outer.group(for: "SORTBY"), [Step.SortKey]())
+        var (words, keys) = (try outer.group(for: "SORTBY"), [PipelineStep.SortKey]())
         while !words.isAtEnd {
             let column = try column(named: try words.word(for: "SORTBY").withoutMark)
             keys.append(.init(column: column, isAscending: words.take("ASC") || !words.take("DESC")))

@@ -98,7 +98,7 @@ enum Value: Hashable, Sendable {
     // MARK: Between nodes
 
     /// TOLIST can nest lists once for each GROUPBY.
-    private static let depthLimit = Plan.stepLimit + 16
+    private static let depthLimit = QueryPlan.stepLimit + 16
 
     var packed: [UInt8] {
         var writer = WireWriter(capacity: 32)

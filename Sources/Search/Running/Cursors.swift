@@ -7,7 +7,7 @@ internal import Synchronization
 
 final class Cursors: Sendable {
     struct Cursor {
-        var table: Table
+        var table: ResultTable
         let user: [UInt8]
         /// The rows in one reply.
         var count: Int

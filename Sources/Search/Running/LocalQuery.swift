@@ -20,7 +20,7 @@ struct LocalQuery: Sendable {
 
     /// All that a thread needs.
     private struct Work {
-        let request: any Request
+        let request: any IndexRequest
         let snapshot: IndexSnapshot
         let scope: Scope
         let coverage: Coverage

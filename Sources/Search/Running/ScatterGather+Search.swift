@@ -38,7 +38,7 @@ extension ScatterGather {
         collect(shardRequest.packed) { completion(try $0.map { try $0.withBytes(ShardResult.init(packed:)) }) }
     }
 
-    private func reply(to request: any Request, _ parts: [ShardResult], _ deadline: Int64) {
+    private func reply(to request: any IndexRequest, _ parts: [ShardResult], _ deadline: Int64) {
         let write = UnsafeTransfer { (reply: ReplyBuffer, budget: Budget) in
             try request.write(try parts.map { try $0.unpackingRows(budget) }, to: reply, budget)
         }

@@ -14,10 +14,10 @@ struct CountMin {
     let width: Int
     let depth: Int
     private(set) var total: Int64 = 0
-    private var counters: Pages
+    private var counters: PagedBytes
 
     init(width: Double, depth: Int, _ check: SizeCheck) throws(CommandError) {
-        counters = Pages(count: try check(4 * width * Double(depth)))
+        counters = PagedBytes(count: try check(4 * width * Double(depth)))
         (self.width, self.depth) = (Int(width), depth)
     }
 
@@ -42,7 +42,7 @@ struct CountMin {
     /// Returns the weighted sum of sketches of this size; nil if a counter does not fit.
     func sum(of terms: [(sketch: CountMin, weight: Int64)]) -> CountMin? {
         var sum = self
-        sum.counters = Pages(count: counters.count)
+        sum.counters = PagedBytes(count: counters.count)
         for index in 0..<width * depth {
             let exact = terms.reduce(Int128(0)) { $0 + Int128($1.weight) * Int128($1.sketch.counters[word: index]) }
             guard let counter = UInt32(exactly: exact) else { return nil }
@@ -83,6 +83,6 @@ extension CountMin: Sketch {
             try decoder.readModuleNumber(in: 1...Limit.byteCount), try decoder.readModuleNumber(in: Self.depths)
         )
         total = Int64(clamping: try decoder.readModuleNumber())
-        counters = try Pages(count: Double(4 * width * depth), from: &decoder)
+        counters = try PagedBytes(count: Double(4 * width * depth), from: &decoder)
     }
 }

@@ -28,14 +28,14 @@ struct TopK {
     let width: Int
     let depth: Int
     let decay: Double
-    private var cells: Pages
+    private var cells: PagedBytes
     /// The least count comes first.
     private(set) var heap: [Leader]
     private var nameByteCount = 0
     private var generator: UInt64 = 0
 
     init(length: Int, width: Int, depth: Int, decay: Double, _ check: SizeCheck) throws(CommandError) {
-        cells = Pages(count: try check(8 * Double(width) * Double(depth)))
+        cells = PagedBytes(count: try check(8 * Double(width) * Double(depth)))
         (self.width, self.depth, self.decay, heap) = (width, depth, decay, Array(repeating: Leader(), count: length))
     }
 
@@ -160,7 +160,7 @@ extension TopK: Sketch {
             try decoder.readModuleNumber(in: 1...Limit.byteCount), try decoder.readModuleNumber(in: Self.depths)
         )
         decay = try decoder.readModuleDouble()
-        cells = try Pages(count: Double(8 * width * depth), from: &decoder)
+        cells = try PagedBytes(count: Double(8 * width * depth), from: &decoder)
         let entries = try decoder.readModuleString().array
         guard decay > 0, decay <= 1, entries.count == length * Self.entryByteCount else {
             throw .brokenCollection(offset: decoder.offset)

@@ -33,10 +33,10 @@ struct BloomFilter {
     fileprivate struct Layer {
         let shape: Shape
         let modulus: Modulus
-        var pages: Pages
+        var pages: PagedBytes
         var itemCount: Int
 
-        init(_ shape: Shape, _ pages: Pages, itemCount: Int = 0) {
+        init(_ shape: Shape, _ pages: PagedBytes, itemCount: Int = 0) {
             (self.shape, modulus, self.pages, self.itemCount) = (shape, Modulus(shape.usedBitCount), pages, itemCount)
         }
     }
@@ -124,7 +124,7 @@ struct BloomFilter {
             bitsPerItem: bitsPerItem,
             bitCount: 8 * byteCount
         )
-        append(Layer(shape, Pages(count: byteCount)))
+        append(Layer(shape, PagedBytes(count: byteCount)))
     }
 
     private mutating func append(_ layer: Layer) {
@@ -140,7 +140,7 @@ struct BloomFilter {
     }
 }
 
-extension BloomFilter: Filter {
+extension BloomFilter: MembershipFilter {
     static let kind = ValueKind(module: "MBbloom--")
     static let format = ValueFormat(module: "MBbloom--", encoding: 4, reading: 2...4, allowsCopy: true)
     static let loadingCommand = "BF.LOADCHUNK"
@@ -154,7 +154,7 @@ extension BloomFilter: Filter {
 
     var layerCount: Int { layers.count }
 
-    subscript(layer index: Int) -> Pages {
+    subscript(layer index: Int) -> PagedBytes {
         get { layers[index].pages }
         _modify { yield &layers[index].pages }
     }
@@ -237,7 +237,9 @@ extension BloomFilter: Filter {
             })
         else { throw bad }
         _ = try check(described.reduce(0) { $0 + Double($1.byteCount) })
-        for layer in described { append(Layer(layer.shape, Pages(count: layer.byteCount), itemCount: layer.itemCount)) }
+        for layer in described {
+            append(Layer(layer.shape, PagedBytes(count: layer.byteCount), itemCount: layer.itemCount))
+        }
     }
 
     func write(to encoder: inout RDBEncoder) {
@@ -269,7 +271,7 @@ extension BloomFilter: Filter {
             )
             let string = try decoder.readModuleString()
             guard shape.isValid(byteCount: string.count) else { throw .brokenCollection(offset: decoder.offset) }
-            append(Layer(shape, Pages(string), itemCount: try decoder.readModuleNumber(in: Limit.itemCounts)))
+            append(Layer(shape, PagedBytes(string), itemCount: try decoder.readModuleNumber(in: Limit.itemCounts)))
         }
     }
 }

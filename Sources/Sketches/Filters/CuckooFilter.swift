@@ -28,7 +28,7 @@ struct CuckooFilter {
     let iterationLimit: Int
     let expansion: Int
     private(set) var (itemCount, deletionCount) = (0, 0)
-    private var layers: [Pages] = []
+    private var layers: [PagedBytes] = []
     private(set) var usedBytes = 0
 
     init(capacity: Int, bucketSize: Int, iterationLimit: Int, expansion: Int, _ check: SizeCheck) throws(CommandError) {
@@ -37,12 +37,12 @@ struct CuckooFilter {
             powerOfTwo(min(capacity / bucketSize, 1 << 61)), expansion == 0 ? 0 : powerOfTwo(expansion)
         )
         (self.bucketSize, self.iterationLimit) = (bucketSize, iterationLimit)
-        append(Pages(count: try check(Double(bucketCount) * Double(bucketSize))))
+        append(PagedBytes(count: try check(Double(bucketCount) * Double(bucketSize))))
     }
 
-    private mutating func append(_ layer: Pages) {
+    private mutating func append(_ layer: PagedBytes) {
         layers.append(layer)
-        usedBytes += layer.usedBytes + 2 * MemoryLayout<Pages>.stride
+        usedBytes += layer.usedBytes + 2 * MemoryLayout<PagedBytes>.stride
     }
 
     @inline(__always)
@@ -88,7 +88,7 @@ struct CuckooFilter {
             guard layers.count < min(layerLimit, Self.layerCounts.upperBound) else {
                 throw .text("Maximum expansions reached")
             }
-            append(Pages(count: try check(Double(layers[layers.count - 1].count) * Double(expansion))))
+            append(PagedBytes(count: try check(Double(layers[layers.count - 1].count) * Double(expansion))))
             _ = replace(0, by: hash.fingerprint, for: hash, in: [layers.count - 1])
         }
         itemCount.countOne()
@@ -138,7 +138,7 @@ struct CuckooFilter {
                 if isMoved { layers[layer][slot] = 0 } else { isEmpty = false }
             }
             if isEmpty, layer == layers.count - 1 {
-                usedBytes -= layers.removeLast().usedBytes + 2 * MemoryLayout<Pages>.stride
+                usedBytes -= layers.removeLast().usedBytes + 2 * MemoryLayout<PagedBytes>.stride
             }
             if !isEmpty, stopsEarly { break }
         }
@@ -146,7 +146,7 @@ struct CuckooFilter {
     }
 }
 
-extension CuckooFilter: Filter {
+extension CuckooFilter: MembershipFilter {
     static let kind = ValueKind(module: "MBbloomCF")
     static let format = ValueFormat(module: "MBbloomCF", encoding: 4, reading: 4...4, allowsCopy: true)
     static let loadingCommand = "CF.LOADCHUNK"
@@ -158,7 +158,7 @@ extension CuckooFilter: Filter {
 
     var layerCount: Int { layers.count }
 
-    subscript(layer index: Int) -> Pages {
+    subscript(layer index: Int) -> PagedBytes {
         get { layers[index] }
         _modify { yield &layers[index] }
     }
@@ -205,7 +205,7 @@ extension CuckooFilter: Filter {
         (itemCount, deletionCount) = (long[0], long[2])
         guard let sizes = sizes(ofLayers: long[3]) else { throw .text("Invalid header") }
         _ = try check(sizes.reduce(0, +))
-        for size in sizes { append(Pages(count: Int(size))) }
+        for size in sizes { append(PagedBytes(count: Int(size))) }
     }
 
     func write(to encoder: inout RDBEncoder) {
@@ -227,7 +227,7 @@ extension CuckooFilter: Filter {
             guard Double(try decoder.readModuleNumber()) * Double(bucketSize) == size else {
                 throw .brokenCollection(offset: decoder.offset)
             }
-            append(try Pages(count: size, from: &decoder))
+            append(try PagedBytes(count: size, from: &decoder))
         }
     }
 }

@@ -23,7 +23,7 @@ struct Rows {
 }
 
 struct Aggregation {
-    var functions: [Function]
+    var functions: [AggregateFunction]
     var buckets: Buckets
     /// Is added to the start of a bucket to give its time.
     var offset = 0
@@ -38,10 +38,10 @@ struct Aggregator {
     private let times: ClosedRange<Int>
     private let rowLimit: Int
     private var rows = Rows()
-    private var open: Tally?
+    private var open: Accumulator?
     private var openLastTime = -1
     /// The closed buckets. They wait for the next number, which the weighted average needs.
-    private var closed: [Tally] = []
+    private var closed: [Accumulator] = []
     private let before: Sample?
     private var emptyCount = 0
 
@@ -69,21 +69,27 @@ struct Aggregator {
             while aggregation.showsEmpty, gap < start, rows.times.count + closed.count < rowLimit,
                 emptyCount <= Self.emptyLimit
             {
-                closed.append(Tally(start: gap, from: gap, after: last))
+                closed.append(Accumulator(start: gap, from: gap, after: last))
                 (gap, emptyCount) = (buckets.end(of: gap), emptyCount + 1)
             }
         }
-        (open, openLastTime) = (Tally(start: start, from: times.lowerBound, after: last), buckets.lastTime(of: start))
+        (open, openLastTime) = (
+            Accumulator(start: start, from: times.lowerBound, after: last), buckets.lastTime(of: start)
+        )
     }
 
     @inline(never)
     private mutating func writeClosed(next: Sample?) {
-        for tally in closed where rows.times.count < rowLimit {
-            guard aggregation.showsEmpty || aggregation.functions.contains(where: tally.hasValue) else { continue }
-            let (start, end) = (max(0, tally.start), min(aggregation.buckets.end(of: tally.start), times.upperBound))
+        for accumulator in closed where rows.times.count < rowLimit {
+            guard aggregation.showsEmpty || aggregation.functions.contains(where: accumulator.hasValue) else {
+                continue
+            }
+            let (start, end) = (
+                max(0, accumulator.start), min(aggregation.buckets.end(of: accumulator.start), times.upperBound)
+            )
             rows.times.append(start + min(aggregation.offset, .max - start))
             for function in aggregation.functions {
-                rows.values.append(tally.value(of: function, next: next.map { ($0, end) }))
+                rows.values.append(accumulator.value(of: function, next: next.map { ($0, end) }))
             }
         }
         closed.removeAll(keepingCapacity: true)

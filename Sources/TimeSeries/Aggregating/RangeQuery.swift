@@ -153,7 +153,7 @@ struct RangeParser {
             omittingEmptySubsequences: false
         )
         let duration = try options.integer(in: .min ... .max, orThrow: bad)
-        let functions = names.compactMap { Array($0).withBytes(Function.init(name:)) }
+        let functions = names.compactMap { Array($0).withBytes(AggregateFunction.init(name:)) }
         guard functions.count == names.count, names.count <= functionLimit else {
             throw .text("ERR TSDB: Unknown aggregation type")
         }

@@ -55,7 +55,9 @@ enum RuleCommands {
             throw .text("CROSSSLOT TSDB: the series of a compaction rule must be in one slot; give them one hash tag")
         }
         let (source, destination) = (try call.series(call.lookUp(from)), try call.series(call.lookUp(to)))
-        let (ofSource, ofDestination) = (try Links(of: from, source, call), try Links(of: to, destination, call))
+        let (ofSource, ofDestination) = (
+            try RuleLinks(of: from, source, call), try RuleLinks(of: to, destination, call)
+        )
         guard ofSource.source == nil else { throw .text("ERR TSDB: the source key already has a source rule") }
         guard ofDestination.source == nil else { throw .text("ERR TSDB: the destination key already has a src rule") }
         guard ofDestination.destinations.allSatisfy({ $0 == nil }) else {
@@ -82,7 +84,7 @@ enum RuleCommands {
     @Sendable private static func remove(_ call: Call) throws(CommandError) {
         let (from, to) = (call.key(1), call.key(2))
         let (source, wanted) = (try call.series(call.lookUp(from)), to.bytes.array)
-        let destinations = try Links(of: from, source, call).destinations
+        let destinations = try RuleLinks(of: from, source, call).destinations
         // The destination may be gone.
         guard
             let index = destinations.indices.first(where: {

@@ -36,7 +36,7 @@ enum SeriesCommands {
         range("ts.revrange", "Like TS.RANGE, but the latest samples come first.", isReversed: true), get, information,
     ]
 
-    private static let scopeOfLatest = Links.scope { arguments in
+    private static let scopeOfLatest = RuleLinks.scope { arguments in
         (2..<max(2, arguments.count)).contains { arguments[$0].isWord("LATEST" as StaticString) }
     }
 
@@ -60,7 +60,8 @@ enum SeriesCommands {
             while !options.isAtEnd { guard try parser.take(&options) else { throw .syntax } }
             let query = try parser.finish()
             try call.prepareToVisit(query.work(for: box.value))
-            let open = query.showsOpenBucket && box.value.source != nil ? try Links(of: key, box, call).openSample : nil
+            let open =
+                query.showsOpenBucket && box.value.source != nil ? try RuleLinks(of: key, box, call).openSample : nil
             call.reply.rows(try query.rows(of: box.value, open: open))
         }
     }
@@ -80,7 +81,9 @@ enum SeriesCommands {
         let (key, showsOpenBucket) = (call.key(1), options.take("LATEST"))
         guard options.isAtEnd else { throw .syntax }
         let box = try call.series(call.read(key))
-        guard let sample = (showsOpenBucket ? try Links(of: key, box, call).openSample : nil) ?? box.value.samples.last
+        guard
+            let sample = (showsOpenBucket ? try RuleLinks(of: key, box, call).openSample : nil)
+                ?? box.value.samples.last
         else {
             return call.reply.array(0)
         }
@@ -97,14 +100,14 @@ enum SeriesCommands {
         group: .timeSeries,
         since: "8.0.0",
         complexity: "O(N) where N is the number of chunks",
-        scope: Links.scope(),
+        scope: RuleLinks.scope(),
         syntax: "<key:key> [DEBUG]"
     ) { call throws(CommandError) in
         var options = OptionReader(call, from: 2)
         let (key, showsChunks, reply) = (call.key(1), options.take("DEBUG"), call.reply)
         guard options.isAtEnd else { throw .syntax }
         let box = try call.series(call.read(key))
-        let (series, links) = (box.value, try Links(of: key, box, call))
+        let (series, links) = (box.value, try RuleLinks(of: key, box, call))
         let (samples, kept) = (series.samples, series.oldestTime...Int.max)
         let (source, rules) = (
             links.source,

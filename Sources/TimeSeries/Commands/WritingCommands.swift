@@ -38,7 +38,7 @@ enum WritingCommands {
             group: .timeSeries,
             since: "8.0.0",
             complexity: "O(N) where N is the number of samples",
-            scope: Links.scope(),
+            scope: RuleLinks.scope(),
             syntax: "samples{<key:key> <time> <value:double>}...",
             addSeveral
         ),
@@ -52,7 +52,7 @@ enum WritingCommands {
         _ arity: Command.Arity,
         _ syntax: String,
         flags: CommandFlags = .denyoom,
-        scope: Command.Scope = Links.scope(),
+        scope: Command.Scope = RuleLinks.scope(),
         _ body: @escaping Command.Body
     ) -> Command {
         Command(
@@ -200,7 +200,7 @@ enum WritingCommands {
         _ body: (inout Series) -> Void,
         rules follow: (inout Rule, Series) -> Rule.Change?
     ) throws(CommandError) {
-        let destinations = box.value.rules.isEmpty ? [] : try Links(of: key, box, call).writableDestinations()
+        let destinations = box.value.rules.isEmpty ? [] : try RuleLinks(of: key, box, call).writableDestinations()
         var changes: [Rule.Change?] = []
         call.change(box, of: key, event) { series in
             body(&series)
@@ -222,7 +222,7 @@ enum WritingCommands {
             let last = box.value.samples.find(in: wanted, isLast: true)
         else { return call.reply.integer(0) }
         let (times, oldest) = (first.time...last.time, box.value.oldestTime)
-        let rules = zip(box.value.rules, try Links(of: key, box, call).destinations).filter { $0.1 != nil }.map(\.0)
+        let rules = zip(box.value.rules, try RuleLinks(of: key, box, call).destinations).filter { $0.1 != nil }.map(\.0)
         guard oldest == 0 || rules.allSatisfy({ $0.buckets.start(of: first.time) >= oldest }) else {
             throw .text(
                 "ERR TSDB: When a series has compactions, deleting samples or compaction buckets beyond the series retention period is not possible"

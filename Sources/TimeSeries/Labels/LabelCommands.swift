@@ -59,7 +59,7 @@ enum LabelCommands {
                 scatterGather.collect([]) { contents in
                     let isLong = contents.reduce(0) { $0 + $1.count } > 16 * Call.longVisit
                     send(to: scatterGather.deferredReply, isLong ? scatterGather.executor : nil) {
-                        query.write(try contents.flatMap(Finding.all), to: $0)
+                        query.write(try contents.flatMap(SeriesResult.all), to: $0)
                     }
                 }
             }
@@ -69,17 +69,17 @@ enum LabelCommands {
         let matches = try matches(of: query, coverage, call)
         let write: @Sendable (ReplyBuffer) throws -> Void = { reply in
             var valueCount = 0
-            let findings = try matches.map { match in
-                let finding = try query.finding(match.key, match.series, open: match.open)
-                valueCount += finding.rows.values.count
+            let results = try matches.map { match in
+                let result = try query.result(match.key, match.series, open: match.open)
+                valueCount += result.rows.values.count
                 guard valueCount <= valueLimit else {
                     throw TextError("ERR TSDB: a query by labels takes at most \(valueLimit) values from a node")
                 }
-                return finding
+                return result
             }
-            guard scatterRequest != nil else { return query.write(findings, to: reply) }
-            let openKeys = findings.map(\.key).filter { coverage.openSlots.contains($0.withBytes { hashSlot(of: $0) }) }
-            coverage.answer(with: findings.map(\.packed).packed, openKeys: openKeys, to: reply)
+            guard scatterRequest != nil else { return query.write(results, to: reply) }
+            let openKeys = results.map(\.key).filter { coverage.openSlots.contains($0.withBytes { hashSlot(of: $0) }) }
+            coverage.answer(with: results.map(\.packed).packed, openKeys: openKeys, to: reply)
         }
         let (executor, work) = (call.executor, matches.reduce(0) { $0 + 8 + query.range.work(for: $1.series) })
         let mayLeave = !executor.isInTransaction && !executor.isInScript && executor.featureHost != nil
@@ -106,20 +106,23 @@ enum LabelCommands {
         let (required, allows) = (query.matchers.compactMap(\.required), call.executor.keyFilter())
         var (matches, excluded) = ([Match](), Set(coverage.excludedKeys))
         for keyspace in call.keyspaces {
-            let directory = Directory.of(keyspace, call)
-            for name in directory.candidates(withOneOfEach: required, in: call.database)
+            let index = SeriesIndex.of(keyspace, call)
+            for name in index.candidates(withOneOfEach: required, in: call.database)
             where excluded.remove(name) == nil {
                 try name.withBytes { bytes throws(CommandError) in
                     let key = call.key(of: bytes)
                     guard keyspace.storedEntry(of: key, in: call.database) != nil else {
-                        return directory.forget(bytes, in: call.database)
+                        return index.forget(bytes, in: call.database)
                     }
                     guard coverage.slots?.contains(key.slot) != false, allows?(bytes) != false,
                         let box = call.peek(key, reportsMiss: false)?.box(of: Series.self),
                         query.matchers.allSatisfy({ $0.matches(box.value) })
                     else { return }
                     matches.append(
-                        (name, box.value, query.range.showsOpenBucket ? try Links(of: key, box, call).openSample : nil)
+                        (
+                            name, box.value,
+                            query.range.showsOpenBucket ? try RuleLinks(of: key, box, call).openSample : nil
+                        )
                     )
                 }
             }
@@ -128,18 +131,18 @@ enum LabelCommands {
     }
 }
 
-extension Finding {
+extension SeriesResult {
     /// The key, the times, the values, and the names and values of the labels.
     fileprivate var packed: [UInt8] {
         let columns = [rows.times.map { UInt64($0) }, rows.values.map(\.bitPattern)].map { $0.withBytes(\.array) }
         return ([key] + columns + labels.flatMap { [$0.name, $0.value] }).packed
     }
 
-    fileprivate static func all(in packed: [UInt8]) throws -> [Finding] {
+    fileprivate static func all(in packed: [UInt8]) throws -> [SeriesResult] {
         try [[UInt8]](packed: packed).map { packed in
             let parts = try [[UInt8]](packed: packed, leastCount: 3)
             let (times, values) = (parts[1].withBytes(\.words), parts[2].withBytes(\.words))
-            return Finding(
+            return SeriesResult(
                 key: parts[0],
                 labels: stride(from: 3, to: parts.count - 1, by: 2).map {
                     Label(name: parts[$0], value: parts[$0 + 1])

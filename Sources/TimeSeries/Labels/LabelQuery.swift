@@ -4,7 +4,7 @@ internal import ApusCommands
 internal import ApusProtocol
 
 /// The parts of one series that a query needs.
-struct Finding {
+struct SeriesResult {
     let key: [UInt8]
     let labels: [Label]
     let rows: Rows
@@ -23,7 +23,7 @@ struct LabelQuery {
     private(set) var range = RangeQuery(times: nil, isReversed: false)
     private var showsAllLabels = false
     private var selectedLabels: [[UInt8]] = []
-    private var grouping: (label: [UInt8], function: Function)?
+    private var grouping: (label: [UInt8], function: AggregateFunction)?
 
     /// - Parameter end: the number of arguments that the client has sent.
     init(_ kind: Kind, _ call: Call, end: Int) throws(CommandError) {
@@ -67,17 +67,17 @@ struct LabelQuery {
         options.next.map { word in !keywords.contains { word.isWord($0) } } ?? false
     }
 
-    private static func grouping(_ options: inout OptionReader) throws(CommandError) -> ([UInt8], Function) {
+    private static func grouping(_ options: inout OptionReader) throws(CommandError) -> ([UInt8], AggregateFunction) {
         let label = try options.word(orThrow: .wrongArity).array
         guard options.take("REDUCE") else { throw .wrongArity }
-        guard let function = Function(name: try options.word(orThrow: .wrongArity)),
+        guard let function = AggregateFunction(name: try options.word(orThrow: .wrongArity)),
             ![.first, .last, .weightedAverage].contains(function)
         else { throw .text("ERR TSDB: Invalid reducer type") }
         return (label, function)
     }
 
     /// - Parameter open: the open bucket of the rule that writes the series, if the query asks for it.
-    func finding(_ key: [UInt8], _ series: Series, open: Sample?) throws(CommandError) -> Finding {
+    func result(_ key: [UInt8], _ series: Series, open: Sample?) throws(CommandError) -> SeriesResult {
         var rows = Rows()
         switch kind {
         case .keys: break
@@ -85,36 +85,41 @@ struct LabelQuery {
         case .ranges, .reversedRanges: rows = try range.rows(of: series, open: open)
         }
         let needsLabels = showsAllLabels || !selectedLabels.isEmpty || grouping != nil
-        return Finding(key: key, labels: needsLabels ? series.labels : [], rows: rows)
+        return SeriesResult(key: key, labels: needsLabels ? series.labels : [], rows: rows)
     }
 
     // MARK: Replying
 
-    func write(_ unsorted: [Finding], to reply: ReplyBuffer) {
-        let findings = unsorted.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        if let grouping { return write(findings, by: grouping.label, grouping.function, to: reply) }
+    func write(_ unsorted: [SeriesResult], to reply: ReplyBuffer) {
+        let results = unsorted.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        if let grouping { return write(results, by: grouping.label, grouping.function, to: reply) }
         if kind == .keys {
-            reply.set(findings.count)
-            return findings.forEach { reply.bulk($0.key) }
+            reply.set(results.count)
+            return results.forEach { reply.bulk($0.key) }
         }
-        Self.begin(findings.count, reply)
-        for finding in findings {
-            Self.begin(finding.key, partCount: kind == .lastSamples ? 2 : 3, reply)
-            reply.labels(shown(finding.labels))
+        Self.begin(results.count, reply)
+        for result in results {
+            Self.begin(result.key, partCount: kind == .lastSamples ? 2 : 3, reply)
+            reply.labels(shown(result.labels))
             guard kind != .lastSamples else {
-                if finding.rows.times.isEmpty { reply.array(0) } else { reply.row(0, of: finding.rows) }
+                if result.rows.times.isEmpty { reply.array(0) } else { reply.row(0, of: result.rows) }
                 continue
             }
             Self.writeList("aggregators", range.aggregation?.functions.map { Array($0.name.utf8) } ?? [], to: reply)
-            reply.rows(finding.rows)
+            reply.rows(result.rows)
         }
     }
 
-    private func write(_ findings: [Finding], by name: [UInt8], _ function: Function, to reply: ReplyBuffer) {
-        var groups: [[UInt8]: [Finding]] = [:]
-        for finding in findings {
-            if let label = finding.labels.first(where: { $0.name == name }) {
-                groups[label.value, default: []].append(finding)
+    private func write(
+        _ results: [SeriesResult],
+        by name: [UInt8],
+        _ function: AggregateFunction,
+        to reply: ReplyBuffer
+    ) {
+        var groups: [[UInt8]: [SeriesResult]] = [:]
+        for result in results {
+            if let label = result.labels.first(where: { $0.name == name }) {
+                groups[label.value, default: []].append(result)
             }
         }
         Self.begin(groups.count, reply)
@@ -133,18 +138,22 @@ struct LabelQuery {
         }
     }
 
-    private func reduce(_ members: [Finding], by function: Function) -> Rows {
-        var (tallies, rows) = ([Int: Tally](), Rows())
+    private func reduce(_ members: [SeriesResult], by function: AggregateFunction) -> Rows {
+        var (accumulators, rows) = ([Int: Accumulator](), Rows())
         for member in members {
             for (time, value) in zip(member.rows.times, member.rows.values) {
-                tallies[time, default: Tally(start: time, from: time, after: nil)].add(Sample(time: time, value: value))
+                accumulators[time, default: Accumulator(start: time, from: time, after: nil)].add(
+                    Sample(time: time, value: value)
+                )
             }
         }
-        for (time, tally) in tallies.sorted(by: { range.isReversed ? $0.key > $1.key : $0.key < $1.key }).prefix(
-            range.limit
-        ) {
-            let isNaN = function == .sum && tally.count == 0
-            rows.append(Sample(time: time, value: isNaN ? .nan : tally.value(of: function)))
+        for (time, accumulator) in accumulators.sorted(by: { range.isReversed ? $0.key > $1.key : $0.key < $1.key })
+            .prefix(
+                range.limit
+            )
+        {
+            let isNaN = function == .sum && accumulator.count == 0
+            rows.append(Sample(time: time, value: isNaN ? .nan : accumulator.value(of: function)))
         }
         return rows
     }

@@ -8,10 +8,10 @@ struct Rule {
 
     /// The `name` of the other series.
     let destination: [UInt8]
-    let function: Function
+    let function: AggregateFunction
     let buckets: Buckets
     /// Nil unless it has a value.
-    var open: Tally?
+    var open: Accumulator?
 
     var openSample: Sample? { open.map { Sample(time: max(0, $0.start), value: $0.value(of: function)) } }
 
@@ -19,12 +19,16 @@ struct Rule {
     mutating func add(_ sample: Sample) -> Change? {
         let counts = function.counts(sample.value)
         var (change, last) = (Change?.none, Sample?.none)
-        if let tally = open, sample.time > buckets.lastTime(of: tally.start), counts || function != .weightedAverage {
-            let (time, next) = (max(0, tally.start), (sample, buckets.end(of: tally.start)))
-            change = (time...time, [Sample(time: time, value: tally.value(of: function, next: next))])
-            (open, last) = (nil, tally.last)
+        if let accumulator = open, sample.time > buckets.lastTime(of: accumulator.start),
+            counts || function != .weightedAverage
+        {
+            let (time, next) = (max(0, accumulator.start), (sample, buckets.end(of: accumulator.start)))
+            change = (time...time, [Sample(time: time, value: accumulator.value(of: function, next: next))])
+            (open, last) = (nil, accumulator.last)
         }
-        if counts, open == nil { open = Tally(start: buckets.start(of: sample.time), from: 0, after: last, origin: 0) }
+        if counts, open == nil {
+            open = Accumulator(start: buckets.start(of: sample.time), from: 0, after: last, origin: 0)
+        }
         if counts { open?.add(sample) }
         return change
     }
@@ -34,7 +38,8 @@ struct Rule {
         let (start, samples) = (buckets.start(of: sample.time), series.samples)
         // Without its older samples, a bucket cannot be computed again.
         let isWhole = max(0, start) >= min(series.oldestTime, samples.chunks.first?.first.time ?? 0)
-        if let tally = open, tally.start == start, let amended = amended(tally, sample, old, samples, isWhole: isWhole)
+        if let accumulator = open, accumulator.start == start,
+            let amended = amended(accumulator, sample, old, samples, isWhole: isWhole)
         {
             open = amended
             return nil
@@ -42,39 +47,44 @@ struct Rule {
         return isWhole ? correct(sample.time...sample.time, in: samples) : nil
     }
 
-    /// Changes the open tally by the difference. Returns nil if only its samples can tell the result.
-    private func amended(_ open: Tally, _ sample: Sample, _ old: Double?, _ samples: Samples, isWhole: Bool) -> Tally? {
+    /// Changes the open accumulator by the difference. Returns nil if only its samples can tell the result.
+    private func amended(_ open: Accumulator, _ sample: Sample, _ old: Double?, _ samples: Samples, isWhole: Bool)
+        -> Accumulator?
+    {
         guard sample.value.isFinite, old?.isFinite != false else { return nil }
-        var tally = open
+        var accumulator = open
         let (value, former) = (sample.value, old ?? 0)
-        (tally.count, tally.sum) = (tally.count + (old == nil ? 1 : 0), tally.sum + (value - former))
-        (tally.offsetSum, tally.squareSum) = (
-            tally.offsetSum + (value - former), tally.squareSum + (value * value - former * former)
+        (accumulator.count, accumulator.sum) = (
+            accumulator.count + (old == nil ? 1 : 0), accumulator.sum + (value - former)
         )
-        (tally.least, tally.greatest) = (min(tally.least, value), max(tally.greatest, value))
+        (accumulator.offsetSum, accumulator.squareSum) = (
+            accumulator.offsetSum + (value - former), accumulator.squareSum + (value * value - former * former)
+        )
+        (accumulator.least, accumulator.greatest) = (min(accumulator.least, value), max(accumulator.greatest, value))
         switch function {
         case .min where old == open.least && value > former, .max where old == open.greatest && value < former,
             .range where old == open.least && value > former || old == open.greatest && value < former:
-            return isWhole ? nil : tally
+            return isWhole ? nil : accumulator
         case .first:
-            return isWhole && samples.find(in: max(0, tally.start)...sample.time, where: { !$0.value.isNaN }) == sample
-                ? nil : tally
-        case .last: tally.last = samples.find(in: 0...Int.max, isLast: true) { !$0.value.isNaN }
+            return isWhole
+                && samples.find(in: max(0, accumulator.start)...sample.time, where: { !$0.value.isNaN }) == sample
+                ? nil : accumulator
+        case .last: accumulator.last = samples.find(in: 0...Int.max, isLast: true) { !$0.value.isNaN }
         case .weightedAverage:
-            guard let before = samples.number(before: sample.time), before.time >= tally.start else { return nil }
+            guard let before = samples.number(before: sample.time), before.time >= accumulator.start else { return nil }
             let after = samples.number(after: sample.time)
             func area(through point: Sample) -> Double {
-                Tally.area(before, point) + (after.map { Tally.area(point, $0) } ?? 0)
+                Accumulator.area(before, point) + (after.map { Accumulator.area(point, $0) } ?? 0)
             }
-            tally.area +=
+            accumulator.area +=
                 area(through: sample)
                 - (old.map { area(through: Sample(time: sample.time, value: $0)) } ?? after.map {
-                    Tally.area(before, $0)
+                    Accumulator.area(before, $0)
                 } ?? 0)
-            if after == nil { tally.last = sample }
+            if after == nil { accumulator.last = sample }
         default: break
         }
-        return tally
+        return accumulator
     }
 
     /// Computes the buckets again whose samples have changed.

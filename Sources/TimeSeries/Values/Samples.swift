@@ -4,7 +4,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 struct Samples {
-    private(set) var chunks: [Chunk] = []
+    private(set) var chunks: [SampleChunk] = []
     private(set) var count = 0
     /// That of all chunks but the last.
     private var closedByteCount = 0
@@ -91,7 +91,7 @@ struct Samples {
             chunks[chunks.count - 1].fit()
             closedByteCount += Self.byteCount(of: chunks.suffix(1))
         }
-        chunks.append(Chunk(sample, isCompressed: isCompressed))
+        chunks.append(SampleChunk(sample, isCompressed: isCompressed))
     }
 
     /// Replaces the samples of some times by others of these times, which must ascend.
@@ -113,7 +113,7 @@ struct Samples {
         replaceChunks(range, by: rebuilt)
     }
 
-    private func encoded(_ samples: [Sample], chunkLength: Int?) -> [Chunk] {
+    private func encoded(_ samples: [Sample], chunkLength: Int?) -> [SampleChunk] {
         var part = Samples(chunkByteCount: chunkByteCount, isCompressed: isCompressed)
         for (index, sample) in samples.enumerated() {
             part.append(sample, beginsChunk: chunkLength.map(index.isMultiple))
@@ -129,7 +129,7 @@ struct Samples {
         replaceChunks(0..<indices(of: time...Int.max).lowerBound, by: [])
     }
 
-    private mutating func replaceChunks(_ range: Range<Int>, by new: [Chunk]) {
+    private mutating func replaceChunks(_ range: Range<Int>, by new: [SampleChunk]) {
         count += new.reduce(0) { $0 + $1.count } - chunks[range].reduce(0) { $0 + $1.count }
         closedByteCount +=
             Self.byteCount(of: chunks.suffix(1)) + Self.byteCount(of: new[...]) - Self.byteCount(of: chunks[range])
@@ -137,7 +137,9 @@ struct Samples {
         closedByteCount -= Self.byteCount(of: chunks.suffix(1))
     }
 
-    private static func byteCount(of chunks: ArraySlice<Chunk>) -> Int { chunks.reduce(0) { $0 + $1.words.usedBytes } }
+    private static func byteCount(of chunks: ArraySlice<SampleChunk>) -> Int {
+        chunks.reduce(0) { $0 + $1.words.usedBytes }
+    }
 
     mutating func freeSlice(budget: inout Int) -> Bool {
         while budget > 0, chunks.popLast() != nil { budget -= 1 }

@@ -36,10 +36,10 @@ extension Series: StoredValue {
         write(samples.chunks.last, leastByteCount: chunkByteCount, to: &encoder)
     }
 
-    private func write(_ chunk: Chunk?, leastByteCount: Int, to encoder: inout RDBEncoder) {
+    private func write(_ chunk: SampleChunk?, leastByteCount: Int, to encoder: inout RDBEncoder) {
         var words = chunk?.words ?? []
         words += repeatElement(0, count: max(0, leastByteCount / 8 - words.count))
-        let (none, window) = (Sample(time: 0, value: 0), chunk?.window ?? Chunk.Window())
+        let (none, window) = (Sample(time: 0, value: 0), chunk?.window ?? SampleChunk.Window())
         let (first, last, count) = (chunk?.first ?? none, chunk?.last ?? none, chunk?.count ?? 0)
         if samples.isCompressed {
             encoder.write(numbers: 8 * words.count, count, chunk?.bitCount ?? 0)
@@ -86,7 +86,7 @@ extension Series: StoredValue {
             ? Sample(time: Int(truncatingIfNeeded: numbers[4]), value: Double(bitPattern: numbers[3])) : nil
         var beginsChunk = true
         guard numbers[1] <= (samples.isCompressed ? 1 + 32 * words.count : words.count / 2),
-            Chunk.decode(
+            SampleChunk.decode(
                 Int(numbers[1]),
                 from: words,
                 first: first,
@@ -108,27 +108,27 @@ extension Rule {
         encoder.write(text: destination)
         encoder.write(numbers: buckets.duration, buckets.alignment, function.rawValue)
         encoder.write(moduleNumber: open.map { UInt64(max(0, $0.start)) } ?? Self.noBucket)
-        let tally = open ?? Tally(start: 0, from: 0, after: nil)
+        let accumulator = open ?? Accumulator(start: 0, from: 0, after: nil)
         func write(_ numbers: Double...) { for number in numbers { encoder.write(moduleDouble: number) } }
         switch function {
-        case .min, .max, .range: write(tally.greatest, tally.least)
-        case .sum, .count, .last, .countNaN, .countAll: write(open == nil ? 0 : tally.value(of: function))
+        case .min, .max, .range: write(accumulator.greatest, accumulator.least)
+        case .sum, .count, .last, .countNaN, .countAll: write(open == nil ? 0 : accumulator.value(of: function))
         case .average:
-            write(tally.sum, Double(tally.count))
+            write(accumulator.sum, Double(accumulator.count))
             encoder.write(numbers: 0)
         case .first:
-            write(open == nil ? 0 : tally.first.value)
+            write(open == nil ? 0 : accumulator.first.value)
             encoder.write(numbers: open == nil ? 1 : 0)
         case .deviation, .sampleDeviation, .variance, .sampleVariance:
-            write(tally.offsetSum, tally.squareSum)
-            encoder.write(numbers: tally.count)
+            write(accumulator.offsetSum, accumulator.squareSum)
+            encoder.write(numbers: accumulator.count)
         case .weightedAverage:
-            let (last, start) = (tally.last ?? Sample(time: 0, value: 0), max(0, tally.start))
-            write(tally.area)
+            let (last, start) = (accumulator.last ?? Sample(time: 0, value: 0), max(0, accumulator.start))
+            write(accumulator.area)
             encoder.write(numbers: last.time)
             write(last.value)
-            encoder.write(numbers: start, buckets.end(of: tally.start), tally.areaStart, last.time)
-            encoder.write(numbers: open == nil || tally.areaStart > start ? 1 : 0, tally.count, 0)
+            encoder.write(numbers: start, buckets.end(of: accumulator.start), accumulator.areaStart, last.time)
+            encoder.write(numbers: open == nil || accumulator.areaStart > start ? 1 : 0, accumulator.count, 0)
         }
     }
 
@@ -138,43 +138,47 @@ extension Rule {
             duration: try decoder.readModuleNumber(in: 1...Int.max),
             alignment: try decoder.readNumber()
         )
-        guard let function = Function(rawValue: try decoder.readNumber()) else {
+        guard let function = AggregateFunction(rawValue: try decoder.readNumber()) else {
             throw .brokenCollection(offset: decoder.offset)
         }
         let start = Int(exactly: try decoder.readModuleNumber())
         let hasSamples = decoder.moduleEncoding < 9 ? true : try decoder.readModuleNumber() != 0
-        var tally = Tally(start: buckets.start(of: start ?? 0), from: 0, after: nil, origin: 0)
+        var accumulator = Accumulator(start: buckets.start(of: start ?? 0), from: 0, after: nil, origin: 0)
         func count(_ number: Double) -> Int { Int(exactly: number).map { min(max(0, $0), 1 << 60) } ?? 0 }
-        tally.count = 1
+        accumulator.count = 1
         switch function {
         case .min, .max, .range:
-            (tally.greatest, tally.least) = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
-        case .sum: tally.sum = try decoder.readModuleDouble()
-        case .count, .countAll: tally.count = count(try decoder.readModuleDouble())
-        case .countNaN: tally.nanCount = count(try decoder.readModuleDouble())
-        case .last: tally.last = Sample(time: 0, value: try decoder.readModuleDouble())
+            (accumulator.greatest, accumulator.least) = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
+        case .sum: accumulator.sum = try decoder.readModuleDouble()
+        case .count, .countAll: accumulator.count = count(try decoder.readModuleDouble())
+        case .countNaN: accumulator.nanCount = count(try decoder.readModuleDouble())
+        case .last: accumulator.last = Sample(time: 0, value: try decoder.readModuleDouble())
         case .average:
-            (tally.sum, tally.count) = (try decoder.readModuleDouble(), count(try decoder.readModuleDouble()))
+            (accumulator.sum, accumulator.count) = (
+                try decoder.readModuleDouble(), count(try decoder.readModuleDouble())
+            )
             // After an overflow, Redis keeps the mean in place of the sum.
-            if try decoder.readModuleNumber() != 0 { tally.sum *= Double(tally.count) }
+            if try decoder.readModuleNumber() != 0 { accumulator.sum *= Double(accumulator.count) }
         case .first:
-            tally.first.value = try decoder.readModuleDouble()
-            tally.count = try decoder.readModuleNumber() == 0 ? 1 : 0
+            accumulator.first.value = try decoder.readModuleDouble()
+            accumulator.count = try decoder.readModuleNumber() == 0 ? 1 : 0
         case .deviation, .sampleDeviation, .variance, .sampleVariance:
-            (tally.sum, tally.squareSum) = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
-            (tally.count, tally.offsetSum) = (try decoder.readModuleNumber(in: 0...1 << 60), tally.sum)
+            (accumulator.sum, accumulator.squareSum) = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
+            (accumulator.count, accumulator.offsetSum) = (
+                try decoder.readModuleNumber(in: 0...1 << 60), accumulator.sum
+            )
         case .weightedAverage:
-            tally.area = try decoder.readModuleDouble()
-            tally.last = Sample(
+            accumulator.area = try decoder.readModuleDouble()
+            accumulator.last = Sample(
                 time: Int(clamping: try decoder.readModuleNumber()),
                 value: try decoder.readModuleDouble()
             )
             var numbers: [Int] = []
             for _ in 0..<7 { numbers.append(Int(clamping: try decoder.readModuleNumber())) }
-            (tally.areaStart, tally.count) = (numbers[2], min(numbers[5], 1 << 60))
+            (accumulator.areaStart, accumulator.count) = (numbers[2], min(numbers[5], 1 << 60))
         }
         self.init(destination: destination, function: function, buckets: buckets)
-        if start != nil, hasSamples, tally.hasValue(of: function) { open = tally }
+        if start != nil, hasSamples, accumulator.hasValue(of: function) { open = accumulator }
     }
 }
 

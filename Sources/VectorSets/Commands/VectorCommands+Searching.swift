@@ -40,10 +40,10 @@ extension VectorCommands {
             try call.prepareToVisit(projection.work)
             vector = projection.apply(to: vector)
         }
-        let request = try SearchRequest(&options)
-        var filter: Filter?
+        let request = try SimilarityRequest(&options)
+        var filter: AttributeFilter?
         do throws(FilterError) {
-            if let text = request.filterText { filter = try Filter(text) }
+            if let text = request.filterText { filter = try AttributeFilter(text) }
         } catch {
             return request.refuse(error, call.reply)
         }
@@ -55,7 +55,7 @@ extension VectorCommands {
 }
 
 /// The options of VSIM.
-private struct SearchRequest {
+private struct SimilarityRequest {
     /// The most by which a score may be below 1.
     private(set) var epsilon = 1.0
     private(set) var filterText: Bytes?
@@ -101,7 +101,9 @@ private struct SearchRequest {
 
     // MARK: Searching
 
-    func run(_ query: Bytes, _ filter: Filter?, in set: VectorSet, _ call: Call) throws(CommandError) -> [Neighbor] {
+    func run(_ query: Bytes, _ filter: AttributeFilter?, in set: VectorSet, _ call: Call) throws(CommandError)
+        -> [Neighbor]
+    {
         let wanted = min(count, set.count)
         let efRuntime = max(efRuntime, wanted)
         // In a small set, the graph would lead to most nodes anyway. A scan also follows if the graph gives too few:

@@ -13,23 +13,23 @@ enum FilterError: Error, Equatable {
 struct FilterParser {
     private var cursor: JSONScanner
     private let text: Bytes
-    private var steps: [Filter.Step] = []
+    private var steps: [AttributeFilter.Step] = []
     private var depth = 0
 
     /// Limits the recursion of the parser.
     static let greatestDepth = 128
 
     /// Longer spellings come before their prefixes.
-    private static let operators: [(spelling: [UInt8], operation: Filter.Operator, strength: Int)] =
+    private static let operators: [(spelling: [UInt8], operation: AttributeFilter.Operator, strength: Int)] =
         ([
             ("or", .or, 0), ("||", .or, 0), ("and", .and, 1), ("&&", .and, 1), ("==", .equal, 2), ("!=", .unequal, 2),
             ("<=", .lessOrEqual, 2), ("<", .less, 2), (">=", .greaterOrEqual, 2), (">", .greater, 2), ("in", .isIn, 2),
             ("+", .plus, 3), ("-", .minus, 3), ("**", .power, 5), ("*", .times, 4), ("/", .divided, 4),
             ("%", .remainder, 4),
-        ] as [(String, Filter.Operator, Int)]).map { (Array($0.utf8), $1, $2) }
+        ] as [(String, AttributeFilter.Operator, Int)]).map { (Array($0.utf8), $1, $2) }
     private static let not = Array("not".utf8)
 
-    static func steps(of text: Bytes) throws(FilterError) -> [Filter.Step] {
+    static func steps(of text: Bytes) throws(FilterError) -> [AttributeFilter.Step] {
         var parser = FilterParser(cursor: JSONScanner(forFilter: text), text: text)
         try parser.expression(from: 0)
         guard parser.cursor.peek() == nil else { throw parser.failure }

@@ -2,28 +2,28 @@
 
 internal import ApusProtocol
 
-extension Query {
-    func nodes(in root: Node, work: inout Work) throws(JSONError) -> [Node] {
+extension PathQuery {
+    func nodes(in root: JSONNode, work: inout Work) throws(JSONError) -> [JSONNode] {
         if isSingular { return root.descendant(steps).map { [$0] } ?? [] }
-        var selection = Selection(root: root, work: work)
-        defer { work = selection.work }
-        return try selection.nodes(of: self, at: root)
+        var evaluator = PathEvaluator(root: root, work: work)
+        defer { work = evaluator.work }
+        return try evaluator.nodes(of: self, at: root)
     }
 
     /// Returns the ways to the selected values. Their indices are not negative. A singular query is its own way,
     /// whether the value exists or not.
-    func locations(in root: Node, work: inout Work) throws(JSONError) -> [[Step]] {
+    func locations(in root: JSONNode, work: inout Work) throws(JSONError) -> [[PathStep]] {
         if isSingular { return [steps] }
         guard let start = root.descendant(steps) else { return [] }
-        var (selection, matches) = (Selection(root: root, work: work), Selection.Matches(trail: steps))
-        defer { work = selection.work }
-        try selection.apply(segments[...], to: start, &matches)
+        var (evaluator, matches) = (PathEvaluator(root: root, work: work), PathEvaluator.Matches(trail: steps))
+        defer { work = evaluator.work }
+        try evaluator.apply(segments[...], to: start, &matches)
         return matches.locations
     }
 }
 
-extension Node {
-    func descendant(_ steps: some Sequence<Step>) -> Node? {
+extension JSONNode {
+    func descendant(_ steps: some Sequence<PathStep>) -> JSONNode? {
         var node = self
         for step in steps {
             guard let child = node.child(step) else { return nil }
@@ -33,24 +33,24 @@ extension Node {
     }
 }
 
-struct Selection {
+struct PathEvaluator {
     /// The results of one query: values, or locations if there is a trail.
     fileprivate struct Matches {
         /// The way to the value that is being visited.
-        var trail: [Step]?
-        var nodes: [Node] = []
-        var locations: [[Step]] = []
+        var trail: [PathStep]?
+        var nodes: [JSONNode] = []
+        var locations: [[PathStep]] = []
     }
 
-    let root: Node
+    let root: JSONNode
     var work: Work
     var patterns = Patterns()
     /// The depth of the recursion. Filters can begin at the root again, so the depth of the document does not bound it.
     private var depth = 0
 
-    fileprivate init(root: Node, work: Work) { (self.root, self.work) = (root, work) }
+    fileprivate init(root: JSONNode, work: Work) { (self.root, self.work) = (root, work) }
 
-    mutating func nodes(of query: Query, at current: Node) throws(JSONError) -> [Node] {
+    mutating func nodes(of query: PathQuery, at current: JSONNode) throws(JSONError) -> [JSONNode] {
         guard let start = try node(after: query, at: current) else { return [] }
         var matches = Matches()
         try apply(query.segments[...], to: start, &matches)
@@ -58,14 +58,14 @@ struct Selection {
     }
 
     /// Returns the value after the first steps of a query, which is the result if the query is singular.
-    mutating func node(after query: Query, at current: Node) throws(JSONError) -> Node? {
+    mutating func node(after query: PathQuery, at current: JSONNode) throws(JSONError) -> JSONNode? {
         try work.spend(1 + query.steps.work)
         return (query.isRelative ? current : root).descendant(query.steps)
     }
 
     fileprivate mutating func apply(
-        _ segments: ArraySlice<Segment>,
-        to node: Node,
+        _ segments: ArraySlice<PathSegment>,
+        to node: JSONNode,
         _ matches: inout Matches
     ) throws(JSONError) {
         guard let segment = segments.first else { return try add(node, to: &matches) }
@@ -78,7 +78,7 @@ struct Selection {
         if segment.isDescendant { try visitChildren(of: node, where: nil, then: segments, &matches) }
     }
 
-    private mutating func add(_ node: Node, to matches: inout Matches) throws(JSONError) {
+    private mutating func add(_ node: JSONNode, to matches: inout Matches) throws(JSONError) {
         guard matches.nodes.count + matches.locations.count < work.matchLimit else { throw .tooManyMatches }
         guard let trail = matches.trail else { return matches.nodes.append(node) }
         try work.spend(trail.work)
@@ -86,9 +86,9 @@ struct Selection {
     }
 
     private mutating func apply(
-        _ selector: Selector,
-        to node: Node,
-        then rest: ArraySlice<Segment>,
+        _ selector: PathSelector,
+        to node: JSONNode,
+        then rest: ArraySlice<PathSegment>,
         _ matches: inout Matches
     ) throws(JSONError) {
         try work.spend(1)
@@ -109,9 +109,9 @@ struct Selection {
     }
 
     private mutating func visit(
-        _ step: Step,
-        of node: Node,
-        then rest: ArraySlice<Segment>,
+        _ step: PathStep,
+        of node: JSONNode,
+        then rest: ArraySlice<PathSegment>,
         _ matches: inout Matches
     ) throws(JSONError) {
         try work.spend(step.work)
@@ -122,9 +122,9 @@ struct Selection {
     }
 
     private mutating func visitChildren(
-        of node: Node,
-        where condition: Condition?,
-        then rest: ArraySlice<Segment>,
+        of node: JSONNode,
+        where condition: FilterCondition?,
+        then rest: ArraySlice<PathSegment>,
         _ matches: inout Matches
     ) throws(JSONError) {
         let isObject = node.kind == .object
@@ -146,11 +146,11 @@ struct Selection {
     }
 }
 
-extension Step {
+extension PathStep {
     /// A name is copied, hashed and compared.
     fileprivate var work: Int { if case .name(let name) = self { 1 + name.count / 8 } else { 1 } }
 }
 
-extension [Step] {
+extension [PathStep] {
     fileprivate var work: Int { reduce(0) { $0 + $1.work } }
 }

@@ -8,7 +8,7 @@ internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
 
-protocol Filter: Sketch, PiecewiseValue {
+protocol MembershipFilter: Sketch, PiecewiseValue {
     associatedtype Hash
 
     static func hash(of item: Bytes) -> Hash
@@ -18,13 +18,13 @@ protocol Filter: Sketch, PiecewiseValue {
 
     var header: [UInt8] { get }
     var layerCount: Int { get }
-    subscript(layer index: Int) -> Pages { get set }
+    subscript(layer index: Int) -> PagedBytes { get set }
 
     func contains(_ hash: Hash) -> Bool
     func prefetch(_ hash: Hash)
 }
 
-extension Filter {
+extension MembershipFilter {
     static var missing: CommandError { .text("ERR not found") }
     static var present: CommandError { .text("ERR item exists") }
 
@@ -56,7 +56,7 @@ extension Filter {
     }
 }
 
-enum FilterCommands<Value: Filter> {
+enum FilterCommands<Value: MembershipFilter> {
     /// So many items wait for memory at the same time.
     private static var batchLength: Int { 16 }
     private static var pieceByteCount: Int { 1 << 20 }

@@ -2,7 +2,7 @@
 
 internal import ApusProtocol
 
-struct Layout {
+struct TextFormat {
     var indent: [UInt8] = []
     var newline: [UInt8] = []
     /// Follows a colon.

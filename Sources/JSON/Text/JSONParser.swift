@@ -4,7 +4,7 @@
 
 internal import ApusProtocol
 
-struct Reader {
+struct JSONParser {
     /// A value with the number of containers around its innermost part.
     typealias Parsed = (value: Piece, depth: Int)
 
@@ -19,7 +19,7 @@ struct Reader {
     private var deepest = 0
 
     static func read(_ text: Bytes, greatestDepth: Int) throws(JSONError) -> Parsed {
-        var reader = Reader(input: text, greatestDepth: greatestDepth)
+        var reader = JSONParser(input: text, greatestDepth: greatestDepth)
         reader.output.text.reserveCapacity(text.count)
         try reader.readValue(inside: 0)
         _ = reader.peek()

@@ -3,7 +3,7 @@
 internal import ApusKeyspace
 internal import ApusProtocol
 
-struct Chunk: Sendable {
+struct RopeChunk: Sendable {
     /// The part as a container of its own. Empty if the chunk is packed.
     var piece: Piece
     /// The elements of a packed chunk, none of which is an integer.
@@ -30,7 +30,7 @@ struct Chunk: Sendable {
     var isPacked: Bool { piece.text.isEmpty }
     /// About the size of `unpacked`, and no less.
     var size: Int { piece.size + 25 * numbers.count }
-    var usedBytes: Int { MemoryLayout<Chunk>.stride + piece.usedBytes + numbers.usedBytes }
+    var usedBytes: Int { MemoryLayout<RopeChunk>.stride + piece.usedBytes + numbers.usedBytes }
 
     var unpacked: Piece {
         guard isPacked else { return piece }
@@ -45,7 +45,7 @@ struct Chunk: Sendable {
 
     // MARK: Elements of an array
 
-    func element(at index: Int) -> Node? {
+    func element(at index: Int) -> JSONNode? {
         isPacked ? Piece(.double(numbers[index])).node : piece.node.child(.index(index))
     }
 
@@ -80,7 +80,7 @@ struct Chunk: Sendable {
     }
 
     /// The chunks that should replace this one after a change; nil if it can stay.
-    var replacement: [Chunk]? {
+    var replacement: [RopeChunk]? {
         if count == 0 { return [] }
         return count > 1 && piece.size > Piece.greatestSize ? Self.cutting(piece) : nil
     }
@@ -93,9 +93,9 @@ struct Chunk: Sendable {
 
     // MARK: Cutting an array
 
-    static func cutting(_ array: Piece) -> [Chunk] {
+    static func cutting(_ array: Piece) -> [RopeChunk] {
         array.text.withBytes { text in
-            var (chunks, offset, blocks) = ([Chunk](), 1, array.blocks[...])
+            var (chunks, offset, blocks) = ([RopeChunk](), 1, array.blocks[...])
             while offset < text.count - 1 {
                 chunks.append(packing(text, from: &offset) ?? copying(text, from: &offset, blocks: &blocks))
             }
@@ -104,7 +104,7 @@ struct Chunk: Sendable {
     }
 
     /// Takes a run of numbers, if it is long and packing makes it smaller.
-    private static func packing(_ text: Bytes, from offset: inout Int) -> Chunk? {
+    private static func packing(_ text: Bytes, from offset: inout Int) -> RopeChunk? {
         var (end, count) = (offset, 0)
         while end < text.count, count < greatestPackedCount, text[end].isDecimalDigit || text[end] == .minus {
             let next = text.endOfValue(at: end)
@@ -117,10 +117,10 @@ struct Chunk: Sendable {
             defer { offset = next + 1 }
             return Number(canonical: text[offset..<next]).double
         }
-        return Chunk(packing: numbers)
+        return RopeChunk(packing: numbers)
     }
 
-    private static func copying(_ text: Bytes, from offset: inout Int, blocks: inout ArraySlice<Block>) -> Chunk {
+    private static func copying(_ text: Bytes, from offset: inout Int, blocks: inout ArraySlice<Block>) -> RopeChunk {
         let start = offset
         var (count, blockCount) = (0, 0)
         while offset < text.count {
@@ -133,6 +133,6 @@ struct Chunk: Sendable {
         piece.text[0] = .arrayStart
         piece.text[piece.text.count - 1] = .arrayEnd
         blocks.removeFirst(blockCount)
-        return Chunk(elements: piece, count: count)
+        return RopeChunk(elements: piece, count: count)
     }
 }

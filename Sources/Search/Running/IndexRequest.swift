@@ -6,14 +6,14 @@ internal import ApusProtocol
 internal import ApusScatterGather
 
 /// Thread: one at a time.
-protocol Request {
+protocol IndexRequest {
     /// - Parameter words: the arguments after the name of the index. They are valid only during the call.
     init(_ words: inout OptionReader, _ setting: RequestSetting) throws
 
     static func error(forUnknownIndex name: [UInt8]) -> SearchError
 
     /// Nil for a request that searches nothing.
-    var plan: Plan? { get }
+    var plan: QueryPlan? { get }
     var waitsForScan: Bool { get }
     var changesKeys: Bool { get }
 
@@ -22,10 +22,10 @@ protocol Request {
     func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws
 }
 
-extension Request {
+extension IndexRequest {
     static func error(forUnknownIndex name: [UInt8]) -> SearchError { SearchError("\(name.shown): no such index") }
 
-    var plan: Plan? { nil }
+    var plan: QueryPlan? { nil }
     var waitsForScan: Bool { true }
     var changesKeys: Bool { false }
 
@@ -47,7 +47,7 @@ struct RequestSetting {
 
 /// A request as a client has sent it. It is parsed again for each attempt, because its index may have changed.
 struct Submission: @unchecked Sendable {
-    let type: any Request.Type
+    let type: any IndexRequest.Type
     /// All words of the command.
     let words: [[UInt8]]
     let user: [UInt8]
@@ -56,7 +56,7 @@ struct Submission: @unchecked Sendable {
 
     /// - Returns: also the time at which the request fails, in monotonic milliseconds.
     func parse(for schema: Schema, _ settings: SearchSettings, _ cursors: Cursors) throws -> (
-        request: any Request, deadline: Int64
+        request: any IndexRequest, deadline: Int64
     ) {
         let setting = RequestSetting(schema: schema, settings: settings, cursors: cursors, user: user)
         let request = try OptionReader.reading(words, from: 2) { reader in

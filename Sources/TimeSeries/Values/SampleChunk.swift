@@ -16,7 +16,7 @@ struct Sample: Equatable {
 }
 
 /// It is never empty. Its times ascend.
-struct Chunk {
+struct SampleChunk {
     /// The bits in which a value differs from the last one.
     struct Window {
         var (leading, trailing): (UInt8, UInt8) = (32, 32)
@@ -70,7 +70,7 @@ struct Chunk {
 
     /// The sample must have the time of the last one.
     mutating func replaceLast(by sample: Sample) {
-        guard count > 1 else { return self = Chunk(sample, isCompressed: isCompressed) }
+        guard count > 1 else { return self = SampleChunk(sample, isCompressed: isCompressed) }
         (last, bitCount, step, window) = former
         words.removeLast(words.count - (bitCount + 63) / 64)
         if bitCount & 63 != 0 { words[words.count - 1] &= 1 << UInt64(bitCount & 63) - 1 }

@@ -2,8 +2,8 @@
 
 internal import ApusProtocol
 
-extension Selection {
-    mutating func holds(_ condition: Condition, for current: Node) throws(JSONError) -> Bool {
+extension PathEvaluator {
+    mutating func holds(_ condition: FilterCondition, for current: JSONNode) throws(JSONError) -> Bool {
         switch condition {
         case .any(let parts):
             for part in parts where try holds(part, for: current) { return true }
@@ -31,7 +31,7 @@ extension Selection {
         }
     }
 
-    private mutating func value(of operand: Operand, for current: Node) throws(JSONError) -> Node? {
+    private mutating func value(of operand: Operand, for current: JSONNode) throws(JSONError) -> JSONNode? {
         switch operand {
         case .literal(let piece): return piece.node
         case .value(let query):
@@ -47,10 +47,11 @@ extension Selection {
         }
     }
 
-    private static func node(_ count: Int) -> Node { Piece(.integer(Int64(count))).node }
+    private static func node(_ count: Int) -> JSONNode { Piece(.integer(Int64(count))).node }
 
     /// A missing value equals only another missing value.
-    private static func compare(_ one: Node?, _ comparison: Condition.Comparison, _ other: Node?) -> Bool {
+    private static func compare(_ one: JSONNode?, _ comparison: FilterCondition.Comparison, _ other: JSONNode?) -> Bool
+    {
         guard let one, let other else {
             let isEqual = one == nil && other == nil
             return comparison == .unequal ? !isEqual : isEqual && comparison != .less && comparison != .greater

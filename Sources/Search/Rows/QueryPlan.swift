@@ -25,7 +25,7 @@ enum Source {
     }
 }
 
-struct Plan {
+struct QueryPlan {
     /// How the rows of all shards and subqueries become one list.
     enum Merge {
         case concatenation
@@ -50,7 +50,7 @@ struct Plan {
     /// Stored columns that no step needs. They are read only for the rows that remain on a shard.
     var lateSources: [Int: Source] = [:]
     var loadsAll = Loading.never
-    var steps: [Step] = []
+    var steps: [PipelineStep] = []
     var highlighter = Highlighter()
     /// The names under which the highlighter knows columns.
     var highlightedColumns: [Int: [UInt8]] = [:]
@@ -62,7 +62,7 @@ struct Plan {
     }
 
     /// The step that the shards prepare.
-    private var preparedStep: Step? {
+    private var preparedStep: PipelineStep? {
         guard case .concatenation = merge else { return nil }
         return steps.first(where: \.needsAllRows)
     }
@@ -187,7 +187,7 @@ struct Plan {
             for row in rows { try groups.merge(row, budget) }
             (rows, rest) = (groups.rows, rest.dropFirst())
         case .nearest(let count, let column):
-            try Step.sort([.init(column: column, isAscending: true)], limit: count).run(on: &rows, budget)
+            try PipelineStep.sort([.init(column: column, isAscending: true)], limit: count).run(on: &rows, budget)
             total = rows.count
         case .fusion(let fusion):
             rows = try fusion.fuse(text: rows, vectors: list(1), budget)

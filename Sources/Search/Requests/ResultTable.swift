@@ -2,7 +2,7 @@
 
 internal import ApusProtocol
 
-struct Table {
+struct ResultTable {
     var rows: ArraySlice<Row>
     let columns: [(name: [UInt8], column: Int)]
     let total: Int
@@ -16,7 +16,7 @@ struct Table {
     var byteCount: Int { rows.reduce(0) { $0 + $1.byteCount } }
 
     /// Removes the first rows, and returns them.
-    mutating func take(_ count: Int) -> Table {
+    mutating func take(_ count: Int) -> ResultTable {
         var first = self
         (first.rows, rows) = (rows.prefix(count), rows.dropFirst(count))
         return first

@@ -1,7 +1,7 @@
 // Finds the other series of a rule, which the command does not name.
 //
 // A rule counts only while both series know each other by their `name`. So a deletion, an expiry or a copy of one needs
-// no change of the other. After a RENAME, the `Directory` knows the key of a name.
+// no change of the other. After a RENAME, the `SeriesIndex` knows the key of a name.
 
 internal import ApusCommands
 internal import ApusEngine
@@ -9,35 +9,35 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 /// A series and its key. It is valid during one command.
-struct Placed {
+struct KeyedSeries {
     let key: [UInt8]
     let box: Box<Series>
 }
 
-struct Links {
+struct RuleLinks {
     /// Until the node has had a rule, a command needs only the partitions of its keys.
     static func scope(where needsLinks: @escaping @Sendable (Arguments) -> Bool = { _ in true }) -> Command.Scope {
         .keysAndCompanions { arguments, partitions in partitions.mayHaveCompanions && needsLinks(arguments) }
     }
 
     private let call: Call
-    private let own: Placed
+    private let own: KeyedSeries
     private let slot: Int
 
     init(of key: Key, _ box: Box<Series>, _ call: Call) throws(CommandError) {
-        (self.call, own, slot) = (call, Placed(key: key.bytes.array, box: box), key.slot)
+        (self.call, own, slot) = (call, KeyedSeries(key: key.bytes.array, box: box), key.slot)
         // The first rule of the node may be newer than the command's choice of partitions.
         guard !box.value.hasCompanions || call.isClusterEnabled || call.keyspaces.count == call.partitionCount else {
             throw .text("TRYAGAIN TSDB: a compaction rule was created during the command")
         }
     }
 
-    var source: Placed? {
+    var source: KeyedSeries? {
         source(of: own.box.value).flatMap { destination(named: own.box.value.name, of: $0)?.key == own.key ? $0 : nil }
     }
 
     /// For each rule; nil if it does not count.
-    var destinations: [Placed?] {
+    var destinations: [KeyedSeries?] {
         own.box.value.rules.map { rule in
             destination(named: rule.destination, of: own).flatMap {
                 source(of: $0.box.value)?.key == own.key ? $0 : nil
@@ -49,7 +49,7 @@ struct Links {
     var openSample: Sample? { source?.box.value.rules.first { $0.destination == own.box.value.name }?.openSample }
 
     /// Like `destinations`, but throws if a missing one may be on another node.
-    func writableDestinations() throws(CommandError) -> [Placed?] {
+    func writableDestinations() throws(CommandError) -> [KeyedSeries?] {
         let found = destinations
         guard !call.host.isReplaying, found.contains(where: { $0 == nil }) else { return found }
         switch call.host.presence(ofSlot: slot) {
@@ -61,16 +61,16 @@ struct Links {
         }
     }
 
-    private func source(of series: Series) -> Placed? {
+    private func source(of series: Series) -> KeyedSeries? {
         series.source.flatMap { find($0) { $0.rules.contains { $0.destination == series.name } } }
     }
 
-    private func destination(named name: [UInt8], of source: Placed) -> Placed? {
+    private func destination(named name: [UInt8], of source: KeyedSeries) -> KeyedSeries? {
         find(name) { $0.source == source.box.value.name }
     }
 
-    private func find(_ name: [UInt8], where isWanted: (Series) -> Bool) -> Placed? {
-        func series(at key: [UInt8]) -> Placed? {
+    private func find(_ name: [UInt8], where isWanted: (Series) -> Bool) -> KeyedSeries? {
+        func series(at key: [UInt8]) -> KeyedSeries? {
             key.withBytes { bytes in
                 let located = call.key(of: bytes)
                 guard !call.isClusterEnabled || located.slot == slot,
@@ -78,13 +78,13 @@ struct Links {
                     box.value.family == own.box.value.family,
                     isWanted(box.value)
                 else { return nil }
-                return Placed(key: key, box: box)
+                return KeyedSeries(key: key, box: box)
             }
         }
         if let found = series(at: name) { return found }
         if let found = series(at: own.key) { return found }
         let keyspaces = call.isClusterEnabled ? [call.keyspace(ofSlot: slot)] : call.keyspaces
-        let others = keyspaces.flatMap { Directory.of($0, call).keys(named: name, in: call.database) }
+        let others = keyspaces.flatMap { SeriesIndex.of($0, call).keys(named: name, in: call.database) }
         for key in others.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             if let found = series(at: key) { return found }
         }
@@ -92,7 +92,7 @@ struct Links {
     }
 }
 
-extension Placed {
+extension KeyedSeries {
     /// Changes a series that the command does not name.
     func change(_ event: KeyEvent, _ call: Call, _ body: (inout Series) -> Void) {
         key.withBytes { bytes in

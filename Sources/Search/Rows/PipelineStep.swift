@@ -2,7 +2,7 @@
 
 internal import ApusProtocol
 
-enum Step {
+enum PipelineStep {
     case apply(Expression, column: Int)
     case filter(Expression)
     /// Rows with equal values are ordered by their keys, so that pages neither overlap nor depend on the shards.
@@ -49,7 +49,7 @@ struct Sink {
     private var memory = StepMemory()
 
     /// - Parameter step: nil to keep all rows.
-    init(before step: Step?) {
+    init(before step: PipelineStep?) {
         switch step {
         case .sort(let keys, let limit):
             best = TopN(limit: limit ?? .max) { one, other in

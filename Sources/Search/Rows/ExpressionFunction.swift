@@ -7,7 +7,7 @@ internal import ApusScatterGather
 internal import CApusText
 internal import Glibc
 
-enum Function: String {
+enum ExpressionFunction: String {
     case exists, abs, ceil, floor, exp, log, log2, sqrt
     case upper, lower, strlen, startswith, contains, substr, format, split
     case toNumber = "to_number", toString = "to_str"

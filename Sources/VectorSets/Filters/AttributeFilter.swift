@@ -4,7 +4,7 @@ internal import ApusProtocol
 internal import Glibc
 
 /// Memory: refers to the text of the expression, which must outlive it.
-struct Filter {
+struct AttributeFilter {
     enum Operator {
         case or, and, equal, unequal, less, lessOrEqual, greater, greaterOrEqual, isIn
         case plus, minus, times, divided, remainder, power

@@ -6,7 +6,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScatterGather
 
-struct DeletionRequest: Request {
+struct DropDocumentsRequest: IndexRequest {
     static func error(forUnknownIndex name: [UInt8]) -> SearchError { .unknownIndex }
 
     init(_ words: inout OptionReader, _ setting: RequestSetting) {}

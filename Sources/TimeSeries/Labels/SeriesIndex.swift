@@ -1,6 +1,6 @@
 // The series of one partition by their labels, and the renamed ones of rules by their names.
 //
-// A partition gets its directory when a command first needs it, because observed writes are slower. It may name keys that
+// A partition gets its index when a command first needs it, because observed writes are slower. It may name keys that
 // are gone, so its users look at the series themselves.
 
 internal import ApusCommands
@@ -8,7 +8,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 /// Thread: the one that has locked the partition.
-final class Directory: KeyChangeObserver {
+final class SeriesIndex: KeyChangeObserver {
     private struct Listing: Equatable {
         let labels: [Label]
         /// Set if the series has links, and another key than this.
@@ -50,11 +50,11 @@ final class Directory: KeyChangeObserver {
 
     private init(_ keyspace: Keyspace) { self.keyspace = keyspace }
 
-    static func of(_ keyspace: Keyspace, _ call: Call) -> Directory {
-        if let directory = keyspace.observer(of: Directory.self) { return directory }
-        let directory = Directory(keyspace)
-        call.add(directory, to: keyspace)
-        return directory
+    static func of(_ keyspace: Keyspace, _ call: Call) -> SeriesIndex {
+        if let index = keyspace.observer(of: SeriesIndex.self) { return index }
+        let index = SeriesIndex(keyspace)
+        call.add(index, to: keyspace)
+        return index
     }
 
     func keys(named name: [UInt8], in database: Int) -> Set<[UInt8]> { scanned(database).byName[name] ?? [] }

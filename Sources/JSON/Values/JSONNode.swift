@@ -4,7 +4,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 /// A place in a piece. It keeps the piece alive, so a change of the document would copy it.
-struct Node {
+struct JSONNode {
     private let piece: Piece
     private let range: Range<Int>
     /// Where the name begins, for a member that comes from `children`.
@@ -17,7 +17,7 @@ struct Node {
 
     private func withText<Result>(_ body: (Bytes) -> Result) -> Result { piece.text.withBytes { body($0[range]) } }
 
-    var kind: Kind { isBlock ? piece.blocks[blockIndex].kind : withText(\.kind) }
+    var kind: JSONType { isBlock ? piece.blocks[blockIndex].kind : withText(\.kind) }
     var value: Piece { range.count == piece.text.count ? piece : piece[range] }
     var isTrue: Bool { piece.text[range.lowerBound] == UInt8(ascii: "t") }
     var number: Number? { kind.isNumeric ? withText(Number.init(canonical:)) : nil }
@@ -47,10 +47,10 @@ struct Node {
     var name: [UInt8] { Array(piece.text[nameStart..<range.lowerBound - 2]) }
     var nameLength: Int { range.lowerBound - 2 - nameStart }
 
-    func child(_ step: Step) -> Node? {
+    func child(_ step: PathStep) -> JSONNode? {
         if isBlock { return piece.blocks[blockIndex].child(step) }
         guard let found = withText({ $0.range(of: step) }) else { return nil }
-        return Node(piece, at: range.lowerBound + found.lowerBound..<range.lowerBound + found.upperBound)
+        return JSONNode(piece, at: range.lowerBound + found.lowerBound..<range.lowerBound + found.upperBound)
     }
 
     /// The elements or members in their order. Other values have none.
@@ -64,7 +64,7 @@ struct Node {
     var numbers: [Double]? {
         guard kind == .array else { return nil }
         var numbers: [Double] = []
-        func add(_ array: Node) { for child in array.children { child.number.map { numbers.append($0.double) } } }
+        func add(_ array: JSONNode) { for child in array.children { child.number.map { numbers.append($0.double) } } }
         if isBlock {
             piece.blocks[blockIndex].rope.forEach {
                 if $0.isPacked { numbers += $0.numbers } else { add($0.piece.node) }
@@ -76,7 +76,7 @@ struct Node {
     }
 
     struct Children: Sequence, IteratorProtocol {
-        private var chunk: Chunk
+        private var chunk: RopeChunk
         /// The offsets of the text that remains in the chunk, or the indices of its remaining numbers.
         private var (offset, end) = (0, 0)
         private let isObject: Bool
@@ -84,17 +84,17 @@ struct Node {
         private var nextPosition = 0
 
         fileprivate init(_ piece: Piece, container: Range<Int>) {
-            chunk = Chunk(whole: piece, count: 0)
+            chunk = RopeChunk(whole: piece, count: 0)
             (offset, end) = (container.lowerBound + 1, container.upperBound - 1)
             isObject = piece.text[container.lowerBound] == .objectStart
         }
 
         fileprivate init(_ block: Block) {
-            (chunk, isObject) = (Chunk(whole: Piece(), count: 0), block.kind == .object)
+            (chunk, isObject) = (RopeChunk(whole: Piece(), count: 0), block.kind == .object)
             if block.kind.isContainer { rope = block.rope }
         }
 
-        mutating func next() -> Node? {
+        mutating func next() -> JSONNode? {
             while offset >= end {
                 guard let rope, nextPosition < rope.totals.weight else { return nil }
                 chunk = rope.chunk(at: nextPosition).chunk
@@ -106,7 +106,7 @@ struct Node {
                 let start = isObject ? text.endOfString(at: offset) + 1 : offset
                 return start..<text.endOfValue(at: start)
             }
-            var child = Node(chunk.piece, at: range)
+            var child = JSONNode(chunk.piece, at: range)
             child.nameStart = offset + 1
             offset = range.upperBound + 1
             return child
@@ -155,7 +155,7 @@ struct Node {
     /// Members may have any order.
     ///
     /// - Parameter mixesNumbers: whether 2 equals 2.0.
-    func isEqual(to other: Node, mixesNumbers: Bool) -> Bool {
+    func isEqual(to other: JSONNode, mixesNumbers: Bool) -> Bool {
         let (kind, otherKind) = (kind, other.kind)
         if kind != otherKind || kind == .number {
             guard mixesNumbers || kind == otherKind, let one = number, let other = other.number else { return false }
@@ -176,7 +176,7 @@ struct Node {
     }
 
     /// Only two numbers or two strings have an order.
-    func isLess(than other: Node) -> Bool {
+    func isLess(than other: JSONNode) -> Bool {
         if let one = number, let other = other.number { return one.isLess(than: other) }
         return kind == .string && other.kind == .string && withString { one in other.withString { one.precedes($0) } }
     }

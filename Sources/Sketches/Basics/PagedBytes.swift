@@ -7,10 +7,10 @@ internal import CApusSystem
 
 /// Memory: the pages are counted by references. Invariant: `bases[i]` is the address of `pages[i]`.
 @safe
-struct Pages: @unchecked Sendable {
+struct PagedBytes: @unchecked Sendable {
     @safe
     private final class Page: @unchecked Sendable {
-        static let zeros = Page(byteCount: Pages.pageByteCount)
+        static let zeros = Page(byteCount: PagedBytes.pageByteCount)
 
         let base: UnsafeMutableRawPointer
 
@@ -122,7 +122,7 @@ struct Pages: @unchecked Sendable {
     }
 }
 
-extension Pages {
+extension PagedBytes {
     init(_ string: RDBString) {
         self.init(count: string.count)
         string.withBytes { replace(at: 0, with: $0) }

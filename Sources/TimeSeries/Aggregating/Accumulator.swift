@@ -4,7 +4,7 @@ internal import ApusCommands
 internal import ApusProtocol
 
 /// The raw values are those in RDB files.
-enum Function: Int, CaseIterable {
+enum AggregateFunction: Int, CaseIterable {
     case min = 1
     case max, sum, average, count, first, last, range, deviation, sampleDeviation, variance, sampleVariance
     case weightedAverage, countNaN, countAll
@@ -39,7 +39,7 @@ struct Buckets {
 }
 
 /// All that the functions need to know about the samples of one bucket.
-struct Tally {
+struct Accumulator {
     let start: Int
     /// That of the samples that are not NaN. Only they count for the rest.
     var count = 0
@@ -78,12 +78,12 @@ struct Tally {
         (least, greatest) = (min(least, value), max(greatest, value))
     }
 
-    func hasValue(of function: Function) -> Bool {
+    func hasValue(of function: AggregateFunction) -> Bool {
         (function == .countNaN ? nanCount : function == .countAll ? count + nanCount : count) > 0
     }
 
     /// - Parameter next: the first sample after the bucket, and the time up to which the weighted average extends to it.
-    func value(of function: Function, next: (sample: Sample, end: Int)? = nil) -> Double {
+    func value(of function: AggregateFunction, next: (sample: Sample, end: Int)? = nil) -> Double {
         let number = Double(count)
         return switch function {
         case .sum: sum
