@@ -30,7 +30,7 @@ final class Router: HTTPService {
             let gate = Gate(node, request)
             try gate.checkPeer()
             try gate.checkHost()
-            guard isCall || request.path == "/metrics" else { return .now(try Pages.response(for: request.path)) }
+            guard isCall || request.path == "/metrics" else { return .now(try WebPages.response(for: request.path)) }
             try gate.checkOrigin()
             return .later { [self] in isCall ? Self.catching { try call(request) } : metrics(request) }
         } catch {

@@ -73,7 +73,7 @@ public final class ApusCluster: Sendable {
     @discardableResult
     public func call(arguments: [any ApusArgument]) async throws -> ApusReply {
         let first = servers.first { !$0.hasStopped } ?? primaries[0]
-        var route = Route(from: first, hopLimit: Self.greatestRedirectionCount)
+        var route = RedirectChain(from: first, hopLimit: Self.greatestRedirectionCount)
         while true {
             do {
                 guard route.isAsking else { return try await route.node.call(arguments: arguments) }

@@ -30,7 +30,7 @@ package struct Redirection: Equatable, Sendable {
 }
 
 /// The way of one request from node to node. The caller sends the request, so it may block or not.
-package struct Route<Node> {
+package struct RedirectChain<Node> {
     /// The node that gets the request next.
     package private(set) var node: Node
     /// Whether ASKING must come directly before the request.

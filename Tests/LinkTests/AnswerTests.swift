@@ -14,7 +14,7 @@ import Testing
     }
 
     @Test func `lead a route only to known nodes, and not without end`() {
-        var route = Route(from: 1, hopLimit: 2)
+        var route = RedirectChain(from: 1, hopLimit: 2)
 
         let steps = ["ERR no", "MOVED 5 h:9", "ASK 5 h:2", "MOVED 5 h:3", "MOVED 5 h:1"].map { error in
             route.follow(error) { $0.port <= 3 ? $0.port : nil } ? "\(route.node) \(route.isAsking)" : "stays"

@@ -58,9 +58,9 @@ struct SlotMover {
     private func copyLibraries(from source: Survey.Node, to target: Survey.Node) throws {
         func libraries(of node: Survey.Node) throws -> [String: [UInt8]] {
             let connection = try cluster.connection(to: node)
-            let reply = try connection.pipeline([Libraries.request])[0]
+            let reply = try connection.pipeline([RemoteLibraries.request])[0]
             guard reply.error?.hasPrefix("ERR unknown command") != true else { return [:] }
-            return Libraries.sources(in: try connection.checked(reply, of: Libraries.request))
+            return RemoteLibraries.sources(in: try connection.checked(reply, of: RemoteLibraries.request))
         }
         do {
             let (wanted, present) = (try libraries(of: source), try libraries(of: target))

@@ -22,7 +22,7 @@ extension RemoteCluster {
         try inFolder(folder) { try Files.makeFolder(folder) }
 
         let startedAt = Clock.unixMilliseconds()
-        let tally = Tally(title: "Writing the backup", total: nil, unit: "bytes", reporter)
+        let tally = ProgressCounter(title: "Writing the backup", total: nil, unit: "bytes", reporter)
         let owners = survey.owners.sorted { $0.line.slots.min() ?? 0 < $1.line.slots.min() ?? 0 }
         let hold = try DecisionHold(on: owners, of: self)
         let shards = try concurrently(Array(owners.enumerated()), width: owners.count) { [self] index, node in
@@ -49,7 +49,13 @@ extension RemoteCluster {
         return manifest
     }
 
-    private func download(_ node: Survey.Node, to name: String, in folder: String, _ tally: Tally, _ hold: DecisionHold)
+    private func download(
+        _ node: Survey.Node,
+        to name: String,
+        in folder: String,
+        _ tally: ProgressCounter,
+        _ hold: DecisionHold
+    )
         throws
         -> BackupManifest.Shard
     {

@@ -123,9 +123,9 @@ struct CopyTarget: Sendable {
             String(decoding: source.prefix { $0 != UInt8(ascii: "\n") }.prefix(200), as: UTF8.self)
         }
         for owner in survey.owners where !libraries.isEmpty {
-            let reply = try cluster.connection(to: owner).pipeline([Libraries.request])[0]
+            let reply = try cluster.connection(to: owner).pipeline([RemoteLibraries.request])[0]
             guard reply.error == nil else { continue }
-            let present = Set(Libraries.sources(in: reply).values.filter(libraries.contains).map(heading))
+            let present = Set(RemoteLibraries.sources(in: reply).values.filter(libraries.contains).map(heading))
             guard let missing = libraries.map(heading).first(where: { !present.contains($0) }) else { continue }
             throw AdminError(
                 "\(owner.address) has not kept the function library \"\(missing)\". If the cluster shares a library of "

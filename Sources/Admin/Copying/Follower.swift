@@ -21,7 +21,7 @@ final class Follower: Sendable {
     private let shard: ImportSource.Shard
     private let target: CopyTarget
     private let present: Set<Key>
-    private let tally: Tally
+    private let tally: ProgressCounter
     private let shared = Mutex<Result<State, any Error>>(.success(State()))
     /// The keys that must be copied again.
     private let distrusted = Mutex<[Key]>([])
@@ -32,7 +32,7 @@ final class Follower: Sendable {
     private static let mostChangedKeys = 100_000
 
     /// - Parameter present: the keys of the shard's slots that the target has before the import.
-    init(_ shard: ImportSource.Shard, into target: CopyTarget, present: Set<Key>, _ tally: Tally) {
+    init(_ shard: ImportSource.Shard, into target: CopyTarget, present: Set<Key>, _ tally: ProgressCounter) {
         (self.shard, self.target, self.present, self.tally) = (shard, target, present, tally)
     }
 

@@ -22,7 +22,7 @@ extension RemoteCluster {
             throw AdminError("\(missingRight) Nothing was changed.", cause: .access)
         }
         // This reads all data once more, which is worth it only if a failure later would do harm, or is likely.
-        let reading = Tally(title: "Checking the source", total: nil, unit: "bytes", reporter)
+        let reading = ProgressCounter(title: "Checking the source", total: nil, unit: "bytes", reporter)
         let inventory =
             try target.isAtRisk || source.mayHaveModules() ? Inventory(of: source.shards, for: target, reading) : nil
         let sizes =
@@ -43,7 +43,7 @@ extension RemoteCluster {
                 try SnapshotStream(Connection(to: $0.address, sourceAccess), for: .following)
             }.map { try $0.get() }
             let watch = try target.prepare(for: inventory, reporter)
-            let tally = Tally(title: "Copying", total: source.keyCount, unit: "keys", reporter)
+            let tally = ProgressCounter(title: "Copying", total: source.keyCount, unit: "keys", reporter)
             let followers = source.shards.map { shard in
                 Follower(shard, into: target, present: present.filter { shard.slots.contains($0.slot) }, tally)
             }

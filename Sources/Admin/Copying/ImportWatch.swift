@@ -114,7 +114,7 @@ struct ImportWatch {
 
     /// Compares a new snapshot of the source with the cluster.
     private func compareAll(in survey: Survey, writeCount: Int) throws {
-        let tally = Tally(title: "Verifying", total: nil, unit: "bytes", reporter)
+        let tally = ProgressCounter(title: "Verifying", total: nil, unit: "bytes", reporter)
         let result = try Comparison.run(source.shards, with: target.cluster, repairing: false) { [self] in
             tally.add($0)
             // A key that changes meanwhile differs from the snapshot.

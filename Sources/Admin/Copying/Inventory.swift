@@ -32,7 +32,7 @@ struct Inventory: Sendable {
     /// Reads all keys and decodes their values.
     ///
     /// - Parameter cluster: the target, which must let its user write these keys.
-    init(of sources: [some SnapshotSource], for cluster: CopyTarget, _ tally: Tally) throws {
+    init(of sources: [some SnapshotSource], for cluster: CopyTarget, _ tally: ProgressCounter) throws {
         let parts = concurrently(sources, width: 4) { source in
             var taker = Taker(rights: cluster.rights)
             try source.read(into: &taker, onPiece: tally.add)

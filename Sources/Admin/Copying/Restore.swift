@@ -10,8 +10,8 @@ extension RemoteCluster {
         let manifest = try BackupManifest(in: folder)
         let target = try CopyTarget(self, options)
         let files = manifest.shards.map { BackupFile(shard: $0, folder: folder) }
-        @Sendable func tally(_ title: String, _ reporter: any Reporter) -> Tally {
-            Tally(title: title, total: manifest.byteCount, unit: "bytes", reporter)
+        @Sendable func tally(_ title: String, _ reporter: any Reporter) -> ProgressCounter {
+            ProgressCounter(title: title, total: manifest.byteCount, unit: "bytes", reporter)
         }
         let inventory = try Inventory(of: files, for: target, tally("Verifying the backup", reporter))
         let sizes = try target.require(inventory)
@@ -51,7 +51,7 @@ extension CopyTarget {
         keyCount: Int,
         _ watch: inout TargetWatch,
         _ reporter: any Reporter,
-        newTally: () -> Tally
+        newTally: () -> ProgressCounter
     ) throws -> String {
         var survey = try watch.settle()
         var (compared, result) = (Survey?.none, Comparison.Result())

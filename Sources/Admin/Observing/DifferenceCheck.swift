@@ -27,7 +27,7 @@ struct DifferenceCheck {
         guard nodes.count > 1 else { return [] }
         return compare("settings", ["CONFIG", "GET", "*"], { $0.fields.mapValues(\.text) }, settingFindings)
             + compare("users", ["ACL", "LIST"], Self.users, userFindings)
-            + (haveFunctions ? compare("functions", Libraries.request, Self.libraries, libraryFindings) : [])
+            + (haveFunctions ? compare("functions", RemoteLibraries.request, Self.libraries, libraryFindings) : [])
     }
 
     private var entry: NodeAddress { nodes[0].address }
@@ -107,7 +107,7 @@ struct DifferenceCheck {
     }
 
     private static func libraries(_ reply: Reply) -> [String: String] {
-        Libraries.sources(in: reply).mapValues { String(decoding: $0, as: UTF8.self) }
+        RemoteLibraries.sources(in: reply).mapValues { String(decoding: $0, as: UTF8.self) }
     }
 
     /// Returns the rules of each user, without the words that only some servers print.

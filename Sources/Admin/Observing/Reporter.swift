@@ -37,7 +37,7 @@ package enum Aftermath: Sendable {
 }
 
 /// Adds up the progress of several threads.
-final class Tally: Sendable {
+final class ProgressCounter: Sendable {
     private let start: Progress
     private let reporter: any Reporter
     private let done = Atomic(0)

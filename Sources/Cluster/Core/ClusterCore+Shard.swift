@@ -76,7 +76,7 @@ extension ClusterCore {
     /// The effect that replication needs after a change of this node's role or of its primary's address, and at the
     /// start of a replica. Nil if nothing has changed, or while the primary's address is unknown.
     mutating func changeOfReplication() -> ClusterEffect? {
-        let role: Replication.Role =
+        let role: ReplicationState.Role =
             myself.isPrimary ? .primary : .replica(of: myself.replicaOf.flatMap(source(at:)))
         guard replication.change(to: role) else { return nil }
         return switch role {

@@ -24,7 +24,7 @@ package struct ClusterCore: Sendable {
     package var standing: Standing
     var identity = Identity()
     var healthCheck = HealthCheck()
-    var replication: Replication
+    var replication: ReplicationState
     package internal(set) var replicationOffset: UInt64 = 0 {
         didSet { if replicationOffset != oldValue { outbox.noteNewOffset() } }
     }
@@ -38,7 +38,7 @@ package struct ClusterCore: Sendable {
         nodes = NodeTable(myself: myself)
         epochs = Epochs(votesSince: now)
         standing = Standing(run: RunID(using: random))
-        replication = Replication(role: myself.isPrimary ? .primary : .replica(of: nil))
+        replication = ReplicationState(role: myself.isPrimary ? .primary : .replica(of: nil))
     }
 
     package var myself: ClusterNode { _read { yield nodes[.myself] } }

@@ -31,7 +31,7 @@ final class ActionDesk: Sendable {
 
     init(_ lifecycle: Lifecycle) { self.lifecycle = lifecycle }
 
-    func plan(_ action: Action, as visitor: Visitor, in session: Session) throws -> Plan {
+    func plan(_ action: Action, as visitor: Visitor, in session: ConsoleSession) throws -> Plan {
         let (change, id) = (try action.change(as: visitor), lastID.add(1, ordering: .relaxed).newValue)
         let deadline = Clock.coarseMonotonicMilliseconds() + Self.consentMilliseconds
         session.proposal.withLock { $0 = Proposal(id: id, change: change, deadline: deadline) }
@@ -39,14 +39,14 @@ final class ActionDesk: Sendable {
     }
 
     /// Starts the change. It goes on if the browser is closed.
-    func apply(_ consent: Consent, in session: Session) throws(HTTPError) -> Job.Report {
+    func apply(_ consent: Consent, in session: ConsoleSession) throws(HTTPError) -> ConsoleJob.Report {
         guard let proposal = session.proposal.withLock({ $0?.id == consent.id ? $0.take() : nil }),
             proposal.deadline > Clock.coarseMonotonicMilliseconds()
         else { throw HTTPError(.conflict, "This plan is outdated. Plan the change again.") }
         guard !isBusy.exchange(true, ordering: .acquiring) else {
             throw HTTPError(.conflict, "Another change is running.")
         }
-        let job = Job()
+        let job = ConsoleJob()
         let isStarted = lifecycle.start("console-change") { [self] in
             let result = Result { try proposal.change.run(job) }
             isBusy.store(false, ordering: .releasing)

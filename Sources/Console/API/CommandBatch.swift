@@ -53,7 +53,7 @@ struct CommandBatch: Decodable {
             return try send(requests, to: member)
         }
         guard requests.count == 1 else { return try send(requests, to: nil) }
-        var route = Route<NodeLine?>(from: nil, hopLimit: Self.greatestRedirectionCount)
+        var route = RedirectChain<NodeLine?>(from: nil, hopLimit: Self.greatestRedirectionCount)
         while true {
             let outcome = try send((route.isAsking ? [["ASKING"]] : []) + requests, to: route.node)
             if route.follow(outcome.replies.last?.error, to: { member(for: $0, visitor).map(Optional.some) }) {

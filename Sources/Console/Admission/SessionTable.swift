@@ -8,14 +8,14 @@ internal import Synchronization
 
 /// Thread: any.
 final class SessionTable: Sendable {
-    private let sessions = Mutex<[String: Session]>([:])
+    private let sessions = Mutex<[String: ConsoleSession]>([:])
 
     /// A further session displaces the idlest one of the user who has the most.
     private static let capacity = 64
 
     /// Returns the response that gives the browser a new session. A node must have accepted `login`.
     func open(for login: Login, _ request: HTTPRequest) throws -> HTTPResponse {
-        let session = Session(login)
+        let session = ConsoleSession(login)
         sessions.withLock { sessions in
             if sessions.count >= Self.capacity {
                 let most = Dictionary(grouping: sessions.values, by: \.login.user).values.max { $0.count < $1.count }
@@ -29,7 +29,7 @@ final class SessionTable: Sendable {
     }
 
     /// Returns the session of a request. It ends as soon as its user is deleted, disabled, or has another password.
-    func session(of request: HTTPRequest, at node: Node) throws(HTTPError) -> Session {
+    func session(of request: HTTPRequest, at node: Node) throws(HTTPError) -> ConsoleSession {
         let ended = HTTPError(.unauthorized, "The session has ended. Log in again.")
         guard let cookie = request.cookie(named: Self.cookieName(for: request)),
             let session = sessions.withLock({ $0[cookie] }), session.isProved(by: request.headers[.proof] ?? "")
@@ -42,7 +42,7 @@ final class SessionTable: Sendable {
         return session
     }
 
-    func close(_ session: Session, _ request: HTTPRequest) -> HTTPResponse {
+    func close(_ session: ConsoleSession, _ request: HTTPRequest) -> HTTPResponse {
         sessions.withLock { $0[session.cookie] = nil }
         var response = HTTPResponse(type: "application/json", body: Array("{}".utf8))
         response.headers["Set-Cookie"] = Self.cookie("", for: request) + "; Max-Age=0"

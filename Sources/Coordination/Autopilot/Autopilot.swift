@@ -10,7 +10,7 @@ struct Autopilot: ClusterService {
     var orders = Orders()
     private var formation = Formation()
     /// Nil unless this node coordinates.
-    private var coordinator: Coordinator?
+    private var coordinator: AutopilotCoordinator?
     /// The last report, which allows one order.
     private var reported: (coordinator: NodeID, round: UInt64, time: Instant)?
     /// The coordinator's last status.
@@ -31,7 +31,7 @@ struct Autopilot: ClusterService {
         if core.autopilotRecord.pause.isPaused {
             return AutopilotStatus(state: .paused, reason: "CLUSTER AUTOPILOT RESUME ends the pause.")
         }
-        if let news, now - news.time <= Coordinator.patience * 2, news.status.state != .paused {
+        if let news, now - news.time <= AutopilotCoordinator.patience * 2, news.status.state != .paused {
             return news.status
         }
         return AutopilotStatus(state: .waiting, reason: "No coordinator has asked this node during the last seconds.")
@@ -132,7 +132,7 @@ struct Autopilot: ClusterService {
         case _ where state.core.autopilotObstacle != nil: return
         case .order(let round, let order):
             guard let last = reported.take(), (last.coordinator, last.round) == (state.nodes[sender].id, round),
-                state.core.now - last.time <= Coordinator.patience
+                state.core.now - last.time <= AutopilotCoordinator.patience
             else { return }
             orders.carryOut(order, on: link, &state)
         case .proposal(let promise): formation.receive(proposal: promise, from: sender, on: link, &state.core)
@@ -155,7 +155,7 @@ struct Autopilot: ClusterService {
             let successor = node.succession.successor.flatMap(state.nodes.index(of:))
             let replacedAt = max(lastHeard, successor.map { state.nodes[$0].createdAt } ?? lastHeard)
             // The status may be as old as a round, and so from before the successor has joined.
-            let isLongReplaced = node.isReplaced && replacedAt < limit - Coordinator.patience
+            let isLongReplaced = node.isReplaced && replacedAt < limit - AutopilotCoordinator.patience
             guard isLongReplaced || lastHeard < limit - state.configuration.autopilot.replacementDelay else { continue }
             state.core.log(.notice, "Removing node \(node.id), which the cluster has forgotten")
             state.removeMember(index, blockingFor: state.configuration.blacklistTime)
@@ -170,7 +170,9 @@ struct Autopilot: ClusterService {
 
     /// Called at every tick of the coordinator.
     private mutating func coordinate(_ state: inout ClusterState) {
-        if self.coordinator == nil { self.coordinator = Coordinator(firstRound: state.core.random.next() >> 44) }
+        if self.coordinator == nil {
+            self.coordinator = AutopilotCoordinator(firstRound: state.core.random.next() >> 44)
+        }
         if self.coordinator?.isOverdue(at: state.core.now) == true { concludeRound(&state) }
         let beginsRound = self.coordinator?.beginRound(at: state.core.now) == true
         guard let coordinator, coordinator.isAsking else { return }
@@ -202,7 +204,7 @@ struct Autopilot: ClusterService {
     }
 
     /// Takes the next step if there is one.
-    private mutating func status(after coordinator: inout Coordinator, _ state: inout ClusterState) -> (
+    private mutating func status(after coordinator: inout AutopilotCoordinator, _ state: inout ClusterState) -> (
         AutopilotStatus, isHurried: Bool
     ) {
         guard !state.core.autopilotRecord.pause.isPaused else { return (AutopilotStatus(state: .paused), false) }

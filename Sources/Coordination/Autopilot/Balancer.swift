@@ -26,7 +26,7 @@ struct Balancer {
 
     /// Returns a failover if one site has two primaries more than another that can take one. If that takes several
     /// failovers, the one at the end of the chain comes first.
-    func spreadPrimaries() -> Decision? {
+    func spreadPrimaries() -> AutopilotDecision? {
         let bySite = Dictionary(grouping: shards, by: \.primary.site)
         func count(_ site: String) -> Int { bySite[site]?.count ?? 0 }
         // A site that is of no use to one start is of no use to later ones, which have no more primaries.
@@ -55,7 +55,7 @@ struct Balancer {
     /// matter, the slots are counted.
     ///
     /// A shard that has given slots away gets none back for a day, so a load that comes and goes moves nothing twice.
-    func evenOut(tolerance: Double) -> Decision? {
+    func evenOut(tolerance: Double) -> AutopilotDecision? {
         let isWeighed = weights.contains { $0.memory + $0.load > 0 }
         guard isWeighed || !shards.contains(where: { $0.primary.has(.hasShed) }) else { return nil }
         let amounts = isWeighed ? weights.map { $0.memory + $0.load } : shards.map(\.slots.count)
@@ -84,7 +84,7 @@ struct Balancer {
             target: amounts[light],
             room: target.usage.freeBytes.map { $0 / 2 }
         )
-        var decision: Decision =
+        var decision: AutopilotDecision =
             if isWeighed {
                 .obstacle(on: target, for: min(Policy.moveLimits.bytes, source.usage.dataBytes / 2))
                     ?? .order(

@@ -37,7 +37,7 @@ extension ClusterCore {
                 return ("\(address(of: index)) has a slot that moves key by key.", false)
             }
             if report.flags.isSuperset(of: [.isBusy, .awaitsCopy]) {
-                return (Decision.awaitedCopy(of: address(of: index)).reason, false)
+                return (AutopilotDecision.awaitedCopy(of: address(of: index)).reason, false)
             }
             if report.flags.contains(.isBusy) {
                 return ("\(address(of: index)) is changing its slots or its role.", true)

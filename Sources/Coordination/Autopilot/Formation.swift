@@ -32,7 +32,9 @@ struct Formation: Sendable {
             state.configuration.allowsCrossSlot ? 1 : slotCount
         )
         var parts: [NodeID: Promise.Part] = [:]
-        for (rank, shard) in Placement.shards(of: founders.map(state.core.place(of:)), count: shardCount).enumerated() {
+        for (rank, shard) in ReplicaPlacement.shards(of: founders.map(state.core.place(of:)), count: shardCount)
+            .enumerated()
+        {
             let share = SlotSet(slotCount * rank / shardCount..<slotCount * (rank + 1) / shardCount)
             parts[shard[0].id] = .primary(share, epoch: min(state.core.epochs.current, 1 << 31) + UInt64(rank) + 1)
             for replica in shard.dropFirst().prefix(settings.replicaCount) {
@@ -103,7 +105,7 @@ struct Formation: Sendable {
         guard let promise = state.core.autopilotRecord.promise else { return }
         guard state.core.autopilotRecord.formation != promise.name else { return takePart(&state) }
         guard promise.founder != state.myself.id else {
-            if let proposal, state.core.now - proposal.since < Coordinator.patience { return }
+            if let proposal, state.core.now - proposal.since < AutopilotCoordinator.patience { return }
             self.proposal = nil
             return state.core.changeRecord { $0.promise = nil }
         }

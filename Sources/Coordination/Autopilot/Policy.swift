@@ -44,9 +44,11 @@ struct Policy {
     }
 
     /// Returns the first step that is possible, else the first reason to wait; nil if the roles are as they should be.
-    func next() -> Decision? {
+    func next() -> AutopilotDecision? {
         if let shard = fleet.shards.first(where: { !$0.primary.isUp }) { return .deadOwner(of: shard) }
-        var reasonToWait = fleet.shards.first(where: \.awaitsCopy).map { Decision.awaitedCopy(of: $0.primary.name) }
+        var reasonToWait = fleet.shards.first(where: \.awaitsCopy).map {
+            AutopilotDecision.awaitedCopy(of: $0.primary.name)
+        }
         let rules =
             reasonToWait == nil
             ? [fillShard, handOver, dissolve, dismiss, forgetExpired, grow] : [fillShard, forgetExpired]
@@ -60,7 +62,7 @@ struct Policy {
 
     // MARK: Replicas
 
-    private func fillShard() -> Decision? {
+    private func fillShard() -> AutopilotDecision? {
         let lacking = lasting.filter { $0.stayingCount <= replicaCount && !$0.awaitsCopy }
         guard let fewest = lacking.map(\.stayingCount).min() else { return nil }
         let spares = spares
@@ -105,20 +107,20 @@ struct Policy {
     }
 
     private func closeness(_ member: Member, _ others: [Member]) -> Int {
-        Placement.closeness(of: member.place, to: others.filter { $0.stays && $0.id != member.id }.map(\.place))
+        ReplicaPlacement.closeness(of: member.place, to: others.filter { $0.stays && $0.id != member.id }.map(\.place))
     }
 
-    private func replicate(_ member: Member, _ primary: Member, because reason: String) -> Decision {
+    private func replicate(_ member: Member, _ primary: Member, because reason: String) -> AutopilotDecision {
         .order(.follow(primary.id), member, "Make \(member.name) a replica of \(primary.name).", because: reason)
     }
 
-    private func release(_ member: Member, because reason: String) -> Decision {
+    private func release(_ member: Member, because reason: String) -> AutopilotDecision {
         .order(.follow(nil), member, "Make \(member.name) an empty node.", because: reason)
     }
 
     // MARK: Shrinking
 
-    private func handOver() -> Decision? {
+    private func handOver() -> AutopilotDecision? {
         let shards = lasting.filter(\.primary.isDraining)
         guard let shard = shards.first(where: { !$0.copies.isEmpty }) else {
             return shards.first.map {
@@ -128,14 +130,14 @@ struct Policy {
         return .failOver(to: shard.copies[0], from: shard.primary, because: "\(shard.primary.name) is draining.")
     }
 
-    private func dissolve() -> Decision? {
+    private func dissolve() -> AutopilotDecision? {
         guard let source = dissolving else { return nil }
         let targets = lasting.filter { $0.copies.count >= writeQuorum }.sorted { $0.slots.count < $1.slots.count }
         guard !targets.isEmpty else {
             return .wait("No shard has its write quorum, so none can take the slots of \(source.primary.name).")
         }
         let reason = "The nodes that stay are too few for \(fleet.shards.count) shards."
-        func move(to target: Shard, mayFill: Bool) -> Decision {
+        func move(to target: Shard, mayFill: Bool) -> AutopilotDecision {
             let lack = (slotCount + lasting.count - 1) / lasting.count - target.slots.count
             let count = lack > 0 ? lack : slotCount
             return .move(count, from: source.primary, to: target.primary, mayFill: mayFill, because: reason)
@@ -147,8 +149,8 @@ struct Policy {
             ?? move(to: roomiest[0], mayFill: room >= SlotCosts.room(for: Double(source.primary.usage.dataBytes)))
     }
 
-    private func dismiss() -> Decision? {
-        var reasonToWait: Decision?
+    private func dismiss() -> AutopilotDecision? {
+        var reasonToWait: AutopilotDecision?
         for shard in lasting {
             guard let member = shard.others.first(where: \.isDraining) else { continue }
             let needed = max(writeQuorum, min(replicaCount, shard.others.count(where: \.isAvailable)))
@@ -167,7 +169,7 @@ struct Policy {
     }
 
     /// A dead node is kept until its shard is complete without it, because it may still return with the data.
-    private func forgetExpired() -> Decision? {
+    private func forgetExpired() -> AutopilotDecision? {
         if let orphan = fleet.loose.first(where: { $0.isUp && $0.place.primary == $0.id }) {
             return release(orphan, because: "Its primary was forgotten.")
         }
@@ -177,15 +179,15 @@ struct Policy {
             return release(follower, because: "Its primary \(member.name) is dead.")
         }
         let reason = "It has been dead for too long, and no shard needs it."
-        return Decision(step: .forget(member.id), sentence: "Forget \(member.name).", reason: reason)
+        return AutopilotDecision(step: .forget(member.id), sentence: "Forget \(member.name).", reason: reason)
     }
 
     // MARK: Growing
 
-    private func grow() -> Decision? {
+    private func grow() -> AutopilotDecision? {
         guard mayAddShards, dissolving == nil else { return nil }
         let fair = slotCount / fleet.shards.count
-        var reasonToWait: Decision?
+        var reasonToWait: AutopilotDecision?
         for shard in lasting where shard.primary.has(.isGrowing) && shard.slots.count < fair {
             guard shard.copies.count >= writeQuorum else {
                 return .wait("\(shard.primary.name) should get slots, but lacks its write quorum.")
@@ -198,7 +200,7 @@ struct Policy {
         return addShard() ?? reasonToWait
     }
 
-    private func addShard() -> Decision? {
+    private func addShard() -> AutopilotDecision? {
         let free = fleet.loose.filter(\.isAvailable) + surplus(keeping: replicaCount + 1)
         guard free.count > replicaCount, lasting.allSatisfy({ $0.stayingCount > replicaCount }),
             lasting.count < slotCount
@@ -228,7 +230,7 @@ struct Policy {
         return feed(primary, upTo: slotCount / (lasting.count + 1))
     }
 
-    private func feed(_ target: Member, upTo fair: Int) -> Decision? {
+    private func feed(_ target: Member, upTo fair: Int) -> AutopilotDecision? {
         guard let source = largest else { return nil }
         let count = min(fair - target.place.slots.count, source.slots.count - fair)
         return .move(count, from: source.primary, to: target, because: "The shard has fewer than its \(fair) slots.")

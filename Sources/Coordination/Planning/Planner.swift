@@ -47,7 +47,7 @@ package struct Planner {
         guard (0..<count).contains(replicas), count / (replicas + 1) <= slotCount else {
             throw PlanRefusal("\(count) nodes cannot form a cluster with \(replicas) replicas for each primary.")
         }
-        let shards = Placement.shards(of: layout.members, count: count / (replicas + 1))
+        let shards = ReplicaPlacement.shards(of: layout.members, count: count / (replicas + 1))
         // Failovers and moves change a complete cluster, so it need not match `shards`.
         let isComplete =
             layout.members.allSatisfy { $0.hasJoined && $0.slots.isEmpty == ($0.primary != nil) }
@@ -80,7 +80,7 @@ package struct Planner {
             let newcomer = try working(id)
             guard newcomer.slots.isEmpty else { throw PlanRefusal("\(newcomer.name) is a primary with slots.") }
             if wanted == nil, newcomer.primary != nil { continue }
-            guard let chosen = wanted ?? Placement.primary(for: newcomer, in: layout)?.id, chosen != id else {
+            guard let chosen = wanted ?? ReplicaPlacement.primary(for: newcomer, in: layout)?.id, chosen != id else {
                 throw PlanRefusal("There is no primary that \(newcomer.name) could copy.")
             }
             let primary = try working(layout.member(chosen)?.primary ?? chosen)
@@ -108,7 +108,7 @@ package struct Planner {
         try drain(layout.primaries.filter { ids.contains($0.id) })
         for replica in layout.members where replica.isUp && !ids.contains(replica.id) {
             guard replica.primary.map(ids.contains) == true else { continue }
-            if let primary = Placement.primary(for: replica, in: layout) {
+            if let primary = ReplicaPlacement.primary(for: replica, in: layout) {
                 add(.replicate(replica.id, primary: primary.id))
             }
         }

@@ -37,7 +37,7 @@ private func restarted(history: UInt64, offset: UInt64) -> DataPosition {
     }
 
     @Test func `of a replica stays in the former history until it has caught up with a new primary`() {
-        var replication = Replication(role: .replica(of: nil))
+        var replication = ReplicationState(role: .replica(of: nil))
         let now = Instant(milliseconds: 0)
         replication.history = 1
         replication.noteUpToDate(at: now, offset: 50, primaryEpoch: 3)

@@ -38,7 +38,7 @@ import Testing
     @Test mutating func `balances only what lasts, and gives nothing back`() {
         var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
         for (index, load) in [(0, 900), (2, 100), (4, 200)] { members[index].report?.usage.load = load }
-        var (coordinator, configuration) = (Coordinator(firstRound: 0), ClusterConfiguration(port: 7000))
+        var (coordinator, configuration) = (AutopilotCoordinator(firstRound: 0), ClusterConfiguration(port: 7000))
         configuration.autopilot.balancingDelay = .seconds(100)
         func sentence(atSecond second: Int64) -> String? {
             coordinator.decide(Fleet(members), configuration, at: Instant(milliseconds: second * 1000))?.sentence

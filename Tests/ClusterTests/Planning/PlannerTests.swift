@@ -45,7 +45,7 @@ import Testing
         var random = SeededGenerator(seed: 1)
         let members = layout(count: 1000, hosts: hosts, zones: zones, using: &random).members
 
-        let shards = Placement.shards(of: members, count: 500)
+        let shards = ReplicaPlacement.shards(of: members, count: 500)
 
         #expect(shards.allSatisfy { Set($0.map(\.host)).count == 2 && Set($0.map(\.zone)).count == zones })
     }

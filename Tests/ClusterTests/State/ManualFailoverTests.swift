@@ -219,7 +219,7 @@ import Testing
         #expect(shard.myself.isReplica && shard.subject.node(shard.primaries[0])?.shard == shard.myself.shard)
         let primary = shard.primaries[0]
         #expect(shard.subject.state.nodesConfiguration.contains("myself,slave \(primary.id) "))
-        let role = Replication.Role.replica(of: .init(id: primary.id, ip: primary.ip, port: 7000, tlsPort: 0))
+        let role = ReplicationState.Role.replica(of: .init(id: primary.id, ip: primary.ip, port: 7000, tlsPort: 0))
         #expect(shard.subject.state.core.replication.role == role)
     }
 

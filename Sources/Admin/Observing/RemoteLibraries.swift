@@ -2,7 +2,7 @@
 
 internal import ApusLink
 
-enum Libraries {
+enum RemoteLibraries {
     static let request: Request = ["FUNCTION", "LIST", "WITHCODE"]
 
     /// Returns the source of each library by its name. Servers before version 7 reply with an error, and have none.

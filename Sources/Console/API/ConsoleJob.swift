@@ -4,7 +4,7 @@ internal import ApusAdmin
 internal import Synchronization
 
 /// Thread: any.
-final class Job: Reporter {
+final class ConsoleJob: Reporter {
     struct Report: Sendable, Encodable {
         var isRunning = true
         /// The steps that have begun.

@@ -9,7 +9,7 @@ public struct ReplicationSource: Equatable, Sendable {
 }
 
 /// The state of replication, as far as the cluster logic needs it.
-struct Replication: Sendable {
+struct ReplicationState: Sendable {
     enum Role: Equatable, Sendable {
         case primary
         /// Nil: the id or the address of the primary is unknown.

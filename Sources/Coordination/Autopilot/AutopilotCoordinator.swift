@@ -3,7 +3,7 @@
 
 internal import ApusCluster
 
-struct Coordinator: Sendable {
+struct AutopilotCoordinator: Sendable {
     private(set) var round: UInt64
     private(set) var reports: [NodeID: Report] = [:]
     /// The number of working members at the last tick.
@@ -11,7 +11,7 @@ struct Coordinator: Sendable {
     /// When the present round began; nil between two rounds.
     private var askedAt: Instant?
     private var nextRoundAt: Instant?
-    private var last: (step: Decision.Step, time: Instant, repetitionCount: Int)?
+    private var last: (step: AutopilotDecision.Step, time: Instant, repetitionCount: Int)?
     /// Since when all shards are complete, and since when they are uneven.
     private var calmSince: Instant?
     private var unevenSince: Instant?
@@ -47,7 +47,7 @@ struct Coordinator: Sendable {
     }
 
     /// Returns nil if nothing needs to be done.
-    mutating func decide(_ fleet: Fleet, _ configuration: ClusterConfiguration, at now: Instant) -> Decision? {
+    mutating func decide(_ fleet: Fleet, _ configuration: ClusterConfiguration, at now: Instant) -> AutopilotDecision? {
         let policy = Policy(
             fleet,
             replicaCount: configuration.autopilot.replicaCount,
@@ -72,7 +72,7 @@ struct Coordinator: Sendable {
     }
 
     private mutating func improvement(of balancer: Balancer, _ configuration: ClusterConfiguration, at now: Instant)
-        -> Decision?
+        -> AutopilotDecision?
     {
         let calmStart = calmSince ?? now
         calmSince = calmStart
@@ -95,7 +95,7 @@ struct Coordinator: Sendable {
     }
 
     /// A step that has had no effect is repeated after delays that double up to half a minute.
-    private mutating func paced(_ decision: Decision, at now: Instant) -> Decision {
+    private mutating func paced(_ decision: AutopilotDecision, at now: Instant) -> AutopilotDecision {
         guard let step = decision.step else { return decision }
         var repetitionCount = 0
         if let last, last.step == step, now - last.time < .seconds(60) {
@@ -118,7 +118,7 @@ extension ClusterLayout {
         let fleet = Fleet(
             members.map { Fleet.Member(place: $0, shard: ShardID($0.id), report: Report(flags: .isInStep)) }
         )
-        var (coordinator, configuration) = (Coordinator(firstRound: 0), ClusterConfiguration(port: 0))
+        var (coordinator, configuration) = (AutopilotCoordinator(firstRound: 0), ClusterConfiguration(port: 0))
         configuration.autopilot.replicaCount = replicaCount
         return coordinator.decide(fleet, configuration, at: Instant(milliseconds: 0))?.sentence
     }

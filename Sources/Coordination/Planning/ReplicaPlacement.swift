@@ -2,7 +2,7 @@
 
 internal import ApusCluster
 
-enum Placement {
+enum ReplicaPlacement {
     typealias Member = ClusterLayout.Member
 
     /// Groups `members` into `count` shards. The first node of each is its primary. Roles and slots are ignored.
@@ -68,8 +68,8 @@ private struct Seats {
 
     private(set) var shards: [[Seat]]
 
-    init(_ shards: [[Placement.Member]], of members: [Placement.Member]) {
-        func numbers<Key>(by key: (Placement.Member) -> Key) -> [Key: Int] where Key: Hashable {
+    init(_ shards: [[ReplicaPlacement.Member]], of members: [ReplicaPlacement.Member]) {
+        func numbers<Key>(by key: (ReplicaPlacement.Member) -> Key) -> [Key: Int] where Key: Hashable {
             Dictionary(zip(members.map(key), members.indices)) { first, _ in first }
         }
         let (indices, hosts, zones) = (numbers(by: \.id), numbers(by: \.host), numbers(by: \.zone))
@@ -137,11 +137,11 @@ private struct Seats {
         return true
     }
 
-    /// As `Placement.closeness`, if `seat` took this place.
+    /// As `ReplicaPlacement.closeness`, if `seat` took this place.
     private func closeness(of seat: Seat, at place: Position) -> Int {
         var sum = 0
         for (rank, other) in shards[place.shard].enumerated() where rank != place.rank {
-            sum += Placement.closeness(
+            sum += ReplicaPlacement.closeness(
                 sharingHost: other.host == seat.host,
                 zone: other.zone != nil && other.zone == seat.zone
             )

@@ -3,7 +3,7 @@
 internal import ApusCluster
 
 /// The next step of the autopilot with its reason, or the reason why there is none.
-struct Decision {
+struct AutopilotDecision {
     enum Step: Equatable {
         case order(Order, to: NodeID)
         case forget(NodeID)
@@ -15,15 +15,19 @@ struct Decision {
     /// Whether the step only evens out the shards. Such steps are taken at a limited rate.
     var isBalancing = false
 
-    static func wait(_ reason: String) -> Decision { Decision(reason: reason) }
+    static func wait(_ reason: String) -> AutopilotDecision { AutopilotDecision(reason: reason) }
 
-    static func order(_ order: Order, _ member: Fleet.Member, _ sentence: String, because reason: String) -> Decision {
-        Decision(step: .order(order, to: member.id), sentence: sentence, reason: reason)
+    static func order(_ order: Order, _ member: Fleet.Member, _ sentence: String, because reason: String)
+        -> AutopilotDecision
+    {
+        AutopilotDecision(step: .order(order, to: member.id), sentence: sentence, reason: reason)
     }
 }
 
-extension Decision {
-    static func failOver(to replica: Fleet.Member, from primary: Fleet.Member, because reason: String) -> Decision {
+extension AutopilotDecision {
+    static func failOver(to replica: Fleet.Member, from primary: Fleet.Member, because reason: String)
+        -> AutopilotDecision
+    {
         .order(.takeOver, replica, "Make \(replica.name) the primary in place of \(primary.name).", because: reason)
     }
 
@@ -36,7 +40,7 @@ extension Decision {
         to target: Fleet.Member,
         mayFill: Bool = false,
         because reason: String
-    ) -> Decision {
+    ) -> AutopilotDecision {
         let bytesPerSlot = source.usage.dataBytes / source.place.slots.count + 1
         let count = max(1, min(count, Policy.moveLimits.slots, Policy.moveLimits.bytes / bytesPerSlot))
         let slots = SlotSet(Array(source.place.slots).suffix(count))
@@ -55,7 +59,7 @@ extension Decision {
     private static let leastRoom = 256 << 10
 
     /// Why a node cannot get slots of this size now. It needs twice the room, so that it can go on taking writes.
-    static func obstacle(on target: Fleet.Member, for byteCount: Int) -> Decision? {
+    static func obstacle(on target: Fleet.Member, for byteCount: Int) -> AutopilotDecision? {
         if target.has(.cannotServe) { return .wait("\(target.name) should get slots, but cannot serve them yet.") }
         guard let free = target.usage.freeBytes, free < 2 * byteCount else { return nil }
         return .wait("\(target.name) should get slots, but has too little memory below its maxmemory.")
@@ -63,7 +67,7 @@ extension Decision {
 
     // MARK: Shards without their data
 
-    static func deadOwner(of shard: Fleet.Shard) -> Decision {
+    static func deadOwner(of shard: Fleet.Shard) -> AutopilotDecision {
         let fact = "\(shard.primary.name) owns slots and is dead"
         let replicas = shard.others.filter(\.isUp)
         guard replicas.allSatisfy({ $0.has(.lacksCopy) }) else {
@@ -77,7 +81,7 @@ extension Decision {
         )
     }
 
-    static func awaitedCopy(of primary: String) -> Decision {
+    static func awaitedCopy(of primary: String) -> AutopilotDecision {
         .wait(
             "\(primary) has restarted without all data, and a replica may have the only copy. Start that replica. "
                 + "If it is gone for good, remove it with CLUSTER FORGET and EVERYWHERE."

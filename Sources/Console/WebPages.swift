@@ -2,7 +2,7 @@
 
 internal import CApusPages
 
-enum Pages {
+enum WebPages {
     private static let types: [Substring: String] = [
         "html": "text/html; charset=utf-8", "css": "text/css; charset=utf-8", "js": "text/javascript; charset=utf-8",
         "svg": "image/svg+xml",

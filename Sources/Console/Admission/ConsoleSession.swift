@@ -5,16 +5,16 @@ internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.
-final class Session: Sendable {
+final class ConsoleSession: Sendable {
     let login: Login
-    let cookie = Session.secret()
-    let proof = Session.secret()
+    let cookie = ConsoleSession.secret()
+    let proof = ConsoleSession.secret()
     /// The change whose plan was shown last, until it is applied.
     let proposal = Mutex<Proposal?>(nil)
 
     private let openedAt = Clock.coarseMonotonicMilliseconds()
     private let lastUse = Atomic(Clock.coarseMonotonicMilliseconds())
-    private let lastJob = Mutex<Job?>(nil)
+    private let lastJob = Mutex<ConsoleJob?>(nil)
     /// The connections with which the map is refreshed.
     private let watched = Mutex<(examiner: Examiner, peer: String)?>(nil)
 
@@ -26,7 +26,7 @@ final class Session: Sendable {
 
     var usedAt: Int64 { lastUse.load(ordering: .relaxed) }
 
-    var job: Job? {
+    var job: ConsoleJob? {
         get { lastJob.withLock { $0 } }
         set { lastJob.withLock { $0 = newValue } }
     }
