@@ -79,8 +79,12 @@ struct CommonOptions: ParsableArguments {
             passwordFile: passwordFile,
             variables: ["APUS_PASSWORD", "REDISCLI_AUTH"]
         )
-        (login.tls, login.cacert, login.cert, login.key) = (tls, cacert, cert, key)
-        (login.sni, login.verifiesHostname) = (sni, verifyHostname)
+        login.tls = tls
+        login.cacert = cacert
+        login.cert = cert
+        login.key = key
+        login.sni = sni
+        login.verifiesHostname = verifyHostname
         let named = [explicit ?? node ?? inherited, fallback].compactMap { $0 }
         return RemoteCluster(
             entry: try named.first?.address ?? NodeAddress(host: "127.0.0.1", port: 6379),

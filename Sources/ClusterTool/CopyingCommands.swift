@@ -72,8 +72,11 @@ struct Import: ClusterCommand {
 
         func access(to source: Endpoint, timeout: Int) throws -> Access {
             var login = Login(user: sourceUser, passwordFile: sourcePasswordFile, variables: ["APUS_SOURCE_PASSWORD"])
-            (login.cacert, login.cert, login.key) = (sourceCacert, sourceCert, sourceKey)
-            (login.sni, login.verifiesHostname) = (sourceSni, sourceVerifyHostname)
+            login.cacert = sourceCacert
+            login.cert = sourceCert
+            login.key = sourceKey
+            login.sni = sourceSni
+            login.verifiesHostname = sourceVerifyHostname
             return try login.access(to: [source], timeout: timeout)
         }
     }

@@ -23,7 +23,8 @@ struct Login {
         let urls = try endpoints.map { try $0.credentials }
         let url = urls.first { $0.user != nil || $0.password != nil }
         var access = Access()
-        (access.user, access.timeoutMilliseconds) = (user ?? url?.user, timeout * 1000)
+        access.user = user ?? url?.user
+        access.timeoutMilliseconds = timeout * 1000
         let inherited = variables.lazy.compactMap(environment).first.map { Array($0.utf8) }
         let given = try password.map { Array($0.utf8) } ?? passwordFile.map(PasswordFile.read)
         access.password = given ?? url?.password ?? inherited
@@ -32,7 +33,8 @@ struct Login {
             throw ValidationError("TLS needs the authority's certificate (--cacert or --source-cacert), or rediss://.")
         }
         // Anyone can get a certificate from the authorities of the system, so only its name proves something.
-        (access.serverName, access.checksName) = (sni, verifiesHostname || cacert == nil)
+        access.serverName = sni
+        access.checksName = verifiesHostname || cacert == nil
         access.connector = try Connector(authorityFile: cacert, certificateFile: cert ?? "", keyFile: key ?? cert ?? "")
         return access
     }

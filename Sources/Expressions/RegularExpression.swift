@@ -34,7 +34,8 @@ public final class RegularExpression: @unchecked Sendable {
     }
 
     private init(_ text: Bytes, _ dialect: Dialect) throws(Failure) {
-        (source, self.dialect) = (text.array, dialect)
+        source = text.array
+        self.dialect = dialect
         unsafe pattern = apus_pattern_compile(text.base, text.count, dialect == .text, dialect == .bytesIgnoringCase)
         guard !text.isEmpty else { throw Failure(text: "regular expression is empty") }
         guard let error = unsafe apus_pattern_error(pattern) else { return }

@@ -156,7 +156,8 @@ public final class Keyspace {
     }
 
     deinit {
-        (onChange, observers) = (nil, [])
+        onChange = nil
+        observers = []
         freeRetiredTables()
         for index in 0..<totalDatabaseCount { flush(index, lazily: false) }
         while collectGarbage(budget: .max) {}

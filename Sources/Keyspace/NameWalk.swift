@@ -35,7 +35,9 @@ public final class NameWalk: KeyChangeObserver {
         isShown: @escaping (Keyspace, _ slot: Int) -> Bool,
         fits: @escaping (Bytes) -> Bool
     ) {
-        (self.database, self.isShown, self.fits) = (database, isShown, fits)
+        self.database = database
+        self.isShown = isShown
+        self.fits = fits
         keyspace.observers.append(self)
     }
 
@@ -61,7 +63,10 @@ public final class NameWalk: KeyChangeObserver {
                 slot = slotCount
                 return true
             }
-            if next != slot { (slot, cursor) = (next, 0) }
+            if next != slot {
+                slot = next
+                cursor = 0
+            }
             left -= 1
             if includes(slot, of: keyspace) { left -= passBucket(of: keyspace, into: &batch) } else { cursor = 0 }
             if cursor == 0 { slot += 1 }

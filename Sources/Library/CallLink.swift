@@ -18,7 +18,9 @@ final class CallLink {
     private let link: Link
 
     init(_ connection: InProcessConnection, token: Poller.Token) {
-        (self.connection, self.token, link) = (connection, token, Link(connection.transport))
+        self.connection = connection
+        self.token = token
+        link = Link(connection.transport)
     }
 
     var transport: Transport { connection.transport }

@@ -14,7 +14,8 @@ package final class BlockingLink {
     package var isWanted: () -> Bool = { true }
 
     package init(_ link: Link, timeoutMilliseconds: Int) {
-        (self.link, self.timeoutMilliseconds) = (link, timeoutMilliseconds)
+        self.link = link
+        self.timeoutMilliseconds = timeoutMilliseconds
     }
 
     // MARK: Opening

@@ -18,7 +18,10 @@ package struct Redirection: Equatable, Sendable {
             let slot = Int(words[1]), (0..<slotCount).contains(slot),
             let colon = words[2].lastIndex(of: ":"), let port = UInt16(words[2][colon...].dropFirst())
         else { return nil }
-        (isAsk, self.slot, host, self.port) = (words[0] == "ASK", slot, String(words[2][..<colon]), Int(port))
+        isAsk = words[0] == "ASK"
+        self.slot = slot
+        host = String(words[2][..<colon])
+        self.port = Int(port)
     }
 
     /// Whether an error says that the request has not run, and may succeed later or on another node.
@@ -37,7 +40,10 @@ package struct RedirectChain<Node> {
     package private(set) var isAsking = false
     private var spareHopCount: Int
 
-    package init(from node: Node, hopLimit: Int) { (self.node, spareHopCount) = (node, hopLimit) }
+    package init(from node: Node, hopLimit: Int) {
+        self.node = node
+        spareHopCount = hopLimit
+    }
 
     /// Moves on if `error` is a redirection, and returns whether the request must be sent again.
     ///
@@ -46,7 +52,9 @@ package struct RedirectChain<Node> {
     package mutating func follow(_ error: String?, to member: (Redirection) -> Node?) -> Bool {
         guard spareHopCount > 0, let redirection = error.flatMap(Redirection.init), let next = member(redirection)
         else { return false }
-        (node, isAsking, spareHopCount) = (next, redirection.isAsk, spareHopCount - 1)
+        node = next
+        isAsking = redirection.isAsk
+        spareHopCount -= 1
         return true
     }
 }

@@ -65,10 +65,12 @@ package final class SnapshotDownload {
             let bytes = connection.link.unread
             // The last bytes may be the beginning of the mark.
             let count = min(missingCount, max(0, bytes.count - endMark.count))
-            (missingCount, lentCount) = (missingCount - count, count)
+            missingCount -= count
+            lentCount = count
             // The primary sends nothing after the mark until it gets an acknowledgement.
             if byteCount == nil, bytes[count..<bytes.count].array == endMark {
-                (missingCount, lentCount) = (0, bytes.count)
+                missingCount = 0
+                lentCount = bytes.count
             }
             if count > 0 { return bytes[0..<count] }
             if missingCount > 0 { try connection.receive() }

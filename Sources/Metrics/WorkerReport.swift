@@ -46,7 +46,9 @@ package final class WorkerReport: Sendable {
             needs.contains(.histograms) ? .durations : needs.contains(.commands) ? .counts : .none
         statistics = needs.contains(.statistics) ? executor.statistics.snapshot(ofEachCommand: detail) : nil
         maintenanceSlices = needs.contains(.statistics) ? executor.maintenanceSlices : nil
-        (counters, rates, gateway) = (worker.counters, worker.rates, worker.gatewayFigures)
+        counters = worker.counters
+        rates = worker.rates
+        gateway = worker.gatewayFigures
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)
         currentDefragmentation = worker.housekeeping.defragmenter.currentNanoseconds(at: clock)
         totalDefragmentation = worker.housekeeping.defragmenter.totalNanoseconds(at: clock)

@@ -12,19 +12,22 @@ public struct JSONEscape {
     public init?(in text: Bytes, at offset: Int) {
         guard offset + 1 < text.count, text[offset] == UInt8(ascii: "\\") else { return nil }
         if let named = Self.scalar(named: Unicode.Scalar(text[offset + 1])) {
-            (scalar, byteCount) = (named, 2)
+            scalar = named
+            byteCount = 2
             return
         }
         guard let first = Self.codeUnit(in: text, at: offset) else { return nil }
         if let single = Unicode.Scalar(first) {
-            (scalar, byteCount) = (single, Self.codeUnitByteCount)
+            scalar = single
+            byteCount = Self.codeUnitByteCount
             return
         }
         guard let second = Self.codeUnit(in: text, at: offset + Self.codeUnitByteCount),
             UTF16.isLeadSurrogate(first), UTF16.isTrailSurrogate(second),
             let pair = String(decoding: [first, second], as: UTF16.self).unicodeScalars.first
         else { return nil }
-        (scalar, byteCount) = (pair, 2 * Self.codeUnitByteCount)
+        scalar = pair
+        byteCount = 2 * Self.codeUnitByteCount
     }
 
     /// Returns the number in an escape such as `\u00e4`. It may be half of a surrogate pair.

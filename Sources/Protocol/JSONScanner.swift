@@ -29,7 +29,10 @@ public struct JSONScanner {
     public var offset = 0
 
     @inlinable
-    public init(_ text: Bytes, dialect: Dialect = []) { (self.text, self.dialect) = (text, dialect) }
+    public init(_ text: Bytes, dialect: Dialect = []) {
+        self.text = text
+        self.dialect = dialect
+    }
 
     // MARK: Bytes
 

@@ -15,7 +15,10 @@ public struct KeyEvent: Sendable {
     public let name: StaticString
 
     @inlinable
-    init(_ kind: Kind, _ name: StaticString) { (self.kind, self.name) = (kind, name) }
+    init(_ kind: Kind, _ name: StaticString) {
+        self.kind = kind
+        self.name = name
+    }
 
     /// An event of a boxed type, whose class has this letter in `notify-keyspace-events`.
     public init(_ name: StaticString, letter: UInt8) { self.init(.lettered(letter), name) }

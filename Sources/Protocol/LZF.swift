@@ -261,11 +261,15 @@ private struct BoundedOutput {
             let (control, target) = unsafe (byte(offset), UnsafeMutableRawPointer(base + count))
             if control < longestLiteral {
                 unsafe target.copyMemory(from: block.base + offset + 1, byteCount: longestLiteral)
-                (offset, count) = (offset &+ control &+ 2, count &+ control &+ 1)
+                offset &+= control &+ 2
+                count &+= control &+ 1
                 continue
             }
             var (length, last) = (control >> 5 &+ 2, offset &+ 1)
-            if control >= 7 << 5 { (length, last) = (length &+ byte(last), last &+ 1) }
+            if control >= 7 << 5 {
+                length &+= byte(last)
+                last &+= 1
+            }
             let distance = (control & 0x1F) << 8 &+ byte(last) &+ 1
             guard distance <= count else { break }
             if length <= distance, length <= 16 {

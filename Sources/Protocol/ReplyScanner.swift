@@ -10,7 +10,10 @@ public struct ReplyScanner {
     private var position = 0
     private var missingCount = 1
 
-    public init(at offset: Int = 0) { (start, position) = (offset, offset) }
+    public init(at offset: Int = 0) {
+        start = offset
+        position = offset
+    }
 
     /// Returns the place of the next reply; nil if it is not complete yet.
     ///
@@ -33,7 +36,10 @@ public struct ReplyScanner {
             guard missingCount <= Self.greatestCount else { throw Malformed() }
         }
         guard position <= bytes.count else { return nil }
-        defer { (start, missingCount) = (position, 1) }
+        defer {
+            start = position
+            missingCount = 1
+        }
         return start..<position
     }
 

@@ -20,9 +20,8 @@ package struct Coverage: Sendable {
         guard let map = call.executor.slotMap else { return }
         let (ownership, isDown) = (map.ownership, map.health == .fail || call.executor.hasLeaseEnded)
         if let scatterRequest, scatterRequest.isSupplement {
-            (slots, excludedKeys) = (
-                isDown ? SlotSet() : map.receivedSlots(among: scatterRequest.openSlots), scatterRequest.openKeys
-            )
+            slots = isDown ? SlotSet() : map.receivedSlots(among: scatterRequest.openSlots)
+            excludedKeys = scatterRequest.openKeys
             return
         }
         guard !isDown || map.allowsReadsWhenDown else { throw TextError.clusterDown }
@@ -30,7 +29,8 @@ package struct Coverage: Sendable {
         guard scatterRequest == nil ? ownership.hasAllKeys : map.isPrimary && !map.hasWaitingSlots else {
             throw TextError.slotsChanged
         }
-        (slots, openSlots) = (ownership.own, ownership.open)
+        slots = ownership.own
+        openSlots = ownership.open
     }
 
     /// Replies to a `ScatterRequest`.

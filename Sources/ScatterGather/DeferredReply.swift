@@ -11,7 +11,9 @@ package struct DeferredReply: Sendable {
     private let version: UInt8
 
     package init(_ call: Call) {
-        (core, ticket, version) = (call.executor.core, call.leaveGap(pausesTransaction: true), call.reply.version)
+        core = call.executor.core
+        ticket = call.leaveGap(pausesTransaction: true)
+        version = call.reply.version
     }
 
     package var isAbandoned: Bool { ticket.isAbandoned }

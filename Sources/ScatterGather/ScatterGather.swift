@@ -54,9 +54,11 @@ package final class ScatterGather: @unchecked Sendable {
     }
 
     private init(_ words: [[UInt8]], _ call: Call, _ start: @escaping (ScatterGather) throws -> Void) {
-        (self.words, self.start, session, deferredReply, executor) = (
-            words, start, call.session, DeferredReply(call), call.executor
-        )
+        self.words = words
+        self.start = start
+        session = call.session
+        deferredReply = DeferredReply(call)
+        executor = call.executor
     }
 
     private func begin() { attempt { try start(self) } }

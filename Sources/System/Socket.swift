@@ -44,7 +44,9 @@ package struct ListeningOptions {
     let mark: UInt32
 
     package init(backlog: Int, usesMultipath: Bool = false, mark: UInt32 = 0) {
-        (self.backlog, self.usesMultipath, self.mark) = (backlog, usesMultipath, mark)
+        self.backlog = backlog
+        self.usesMultipath = usesMultipath
+        self.mark = mark
     }
 }
 

@@ -9,7 +9,10 @@ package struct Transport: Sendable {
     package let file: Int32
     package var tls: TLSConnection?
 
-    package init(file: Int32, tls: TLSConnection? = nil) { (self.file, self.tls) = (file, tls) }
+    package init(file: Int32, tls: TLSConnection? = nil) {
+        self.file = file
+        self.tls = tls
+    }
 
     package var isEncrypted: Bool { tls != nil }
     /// Whether encrypted bytes are buffered until the socket becomes writable.
@@ -96,7 +99,9 @@ package struct Connector: Sendable {
     package let tls: TLSContext?
 
     package init(source: String, usesMultipath: Bool, tls: TLSContext?) {
-        (self.source, self.usesMultipath, self.tls) = (source, usesMultipath, tls)
+        self.source = source
+        self.usesMultipath = usesMultipath
+        self.tls = tls
     }
 
     /// Starts to connect. The descriptor becomes writable when the attempt has succeeded or failed.

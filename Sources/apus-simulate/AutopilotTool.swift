@@ -96,7 +96,8 @@ struct AutopilotTool: ParsableCommand {
 
     private func idleCluster(of count: Int, hasAutopilot: Bool) -> Measurement {
         var measurement = Measurement(nodeCount: count, seed: 1) { _, configuration in
-            (configuration.isBusAuthenticated, configuration.autopilot.isOn) = (true, hasAutopilot)
+            configuration.isBusAuthenticated = true
+            configuration.autopilot.isOn = hasAutopilot
             configuration.autopilot.replicaCount = 0
         }
         measurement.finishLoading()

@@ -49,9 +49,13 @@ struct TitleSource: Equatable {
     private let isCluster: Bool
 
     init(_ configuration: borrowing Configuration) {
-        (template, isCluster) = (configuration.processTitleTemplate, configuration.isClusterEnabled)
-        (port, tlsPort, shownPort) = (configuration.port, configuration.tls.port, configuration.shownPort)
-        (address, unixSocket) = (configuration.binds.first, configuration.unixSocket)
+        template = configuration.processTitleTemplate
+        isCluster = configuration.isClusterEnabled
+        port = configuration.port
+        tlsPort = configuration.tls.port
+        shownPort = configuration.shownPort
+        address = configuration.binds.first
+        unixSocket = configuration.unixSocket
     }
 
     /// The title according to `proc-title-template`. `{{` stands for a brace.

@@ -54,7 +54,8 @@ package final class Connection: @unchecked Sendable {
         replyByteLimit = access.replyByteLimit
         let routed = try access.route(address)
         if let routed {
-            (connection, ip) = (BlockingLink(Link(routed), timeoutMilliseconds: patience), address.host)
+            connection = BlockingLink(Link(routed), timeoutMilliseconds: patience)
+            ip = address.host
         } else {
             (connection, ip) = try Self.open(address, access.connector, milliseconds: patience)
         }

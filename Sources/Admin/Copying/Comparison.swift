@@ -67,7 +67,10 @@ struct Comparison: SnapshotConsumer {
         }
     }
 
-    private init(cluster: KeyWriter, repairs: Bool) { (self.cluster, self.repairs) = (cluster, repairs) }
+    private init(cluster: KeyWriter, repairs: Bool) {
+        self.cluster = cluster
+        self.repairs = repairs
+    }
 
     mutating func add(_ stored: StoredKey) throws {
         guard stored.expiry ?? .max > Clock.unixMilliseconds() else { return }
@@ -82,7 +85,8 @@ struct Comparison: SnapshotConsumer {
         var (differing, unreadableCount) = try compare(batch)
         result.keyCount += batch.count - unreadableCount
         result.unreadableCount += unreadableCount
-        (batch, batchByteCount) = ([], 0)
+        batch = []
+        batchByteCount = 0
         if repairs, !differing.isEmpty {
             try differing.forEach(cluster.restore)
             try cluster.flush()

@@ -9,6 +9,8 @@ package struct CopyOptions: Sendable {
     let allowsEvictions: Bool
 
     package init(flushes: Bool, verifies: Bool, allowsEvictions: Bool) {
-        (self.flushes, self.verifies, self.allowsEvictions) = (flushes, verifies && !allowsEvictions, allowsEvictions)
+        self.flushes = flushes
+        self.verifies = verifies && !allowsEvictions
+        self.allowsEvictions = allowsEvictions
     }
 }

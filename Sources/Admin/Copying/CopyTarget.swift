@@ -12,7 +12,9 @@ struct CopyTarget: Sendable {
     let rights: TargetRights
 
     init(_ cluster: RemoteCluster, _ options: CopyOptions) throws {
-        (self.cluster, self.options, survey) = (cluster, options, try Self.wholeSurvey(of: cluster))
+        self.cluster = cluster
+        self.options = options
+        survey = try Self.wholeSurvey(of: cluster)
         rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, flushing: options.flushes)
     }
 

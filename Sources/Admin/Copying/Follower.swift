@@ -33,7 +33,10 @@ final class Follower: Sendable {
 
     /// - Parameter present: the keys of the shard's slots that the target has before the import.
     init(_ shard: ImportSource.Shard, into target: CopyTarget, present: Set<Key>, _ tally: ProgressCounter) {
-        (self.shard, self.target, self.present, self.tally) = (shard, target, present, tally)
+        self.shard = shard
+        self.target = target
+        self.present = present
+        self.tally = tally
     }
 
     /// - Parameter stream: the shard's snapshot and changes. Only this follower uses it from now on.

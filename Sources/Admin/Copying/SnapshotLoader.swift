@@ -11,7 +11,10 @@ struct SnapshotLoader: SnapshotConsumer {
     private(set) var extra: Set<Key>
     private let writer: KeyWriter
 
-    init(to writer: KeyWriter, present: Set<Key> = []) { (self.writer, extra) = (writer, present) }
+    init(to writer: KeyWriter, present: Set<Key> = []) {
+        self.writer = writer
+        extra = present
+    }
 
     mutating func add(_ stored: StoredKey) throws {
         try writer.restore(stored)

@@ -41,7 +41,10 @@ struct SnapshotReader {
     /// - Parameters:
     ///   - origin: the name of the file or the node, for errors.
     ///   - slots: the slots whose keys count. Other keys are leftovers of a migration, which no client could see.
-    init(_ origin: String, slots: SlotSet) { (self.origin, self.slots) = (origin, slots) }
+    init(_ origin: String, slots: SlotSet) {
+        self.origin = origin
+        self.slots = slots
+    }
 
     func read(_ piece: ArraySlice<UInt8>, into consumer: inout some SnapshotConsumer) throws {
         Array(piece).withBytes(reader.append)

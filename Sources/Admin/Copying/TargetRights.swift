@@ -15,7 +15,8 @@ struct TargetRights: Sendable {
 
     /// Throws unless the user may run RESTORE, and FLUSHALL if `flushing`.
     init(on owners: [NodeAddress], _ access: Access, flushing: Bool) throws {
-        (self.owners, self.access) = (owners, access)
+        self.owners = owners
+        self.access = access
         let key = "\(UInt64.random(in: 0 ... .max))"
         for owner in owners {
             if flushing { try require([["FLUSHALL", "NEVER"]], on: owner) }

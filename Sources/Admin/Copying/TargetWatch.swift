@@ -12,7 +12,8 @@ struct TargetWatch: Sendable {
 
     init(_ cluster: RemoteCluster, since survey: Survey, allowingEvictions: Bool) {
         allowsEvictions = allowingEvictions
-        (self.cluster, owners) = (cluster, Dictionary(survey.owners.map { ($0.id, $0) }) { first, _ in first })
+        self.cluster = cluster
+        owners = Dictionary(survey.owners.map { ($0.id, $0) }) { first, _ in first }
     }
 
     /// Throws if a primary has evicted keys, has restarted, or was replaced while it was down.

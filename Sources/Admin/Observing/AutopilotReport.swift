@@ -14,7 +14,9 @@ package struct AutopilotReport: Sendable, Encodable {
             let fields = try? cluster.connection(to: node).call("CLUSTER", "PLAN").fields,
             let state = fields["state"]?.text, state != "off"
         else { return nil }
-        (self.state, step, reason) = (state, fields["step"]?.text ?? "", fields["reason"]?.text ?? "")
+        self.state = state
+        step = fields["step"]?.text ?? ""
+        reason = fields["reason"]?.text ?? ""
     }
 
     var isPaused: Bool { state == "paused" }

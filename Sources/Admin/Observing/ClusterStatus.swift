@@ -42,7 +42,9 @@ package struct ClusterStatus: Sendable, Encodable {
         let isServing =
             survey.witnesses.allSatisfy { $0.clusterInfo["cluster_state"] == "ok" } && survey.owners.allSatisfy(\.isUp)
         state = isServing && refusing.isEmpty && coveredSlots == slotCount ? "ok" : "fail"
-        (keys, findings, autopilot) = (survey.keyCount, examination.findings, examination.autopilot)
+        keys = survey.keyCount
+        findings = examination.findings
+        autopilot = examination.autopilot
         // A replica whose primary is unknown, or is a replica for the moment, is shown as a shard of its own.
         let heads = survey.nodes.filter { $0.line.primary.flatMap { survey[$0] }?.isPrimary != true }
         func firstSlot(_ node: Survey.Node) -> Int { node.line.slots.ranges.first?.lowerBound ?? slotCount }

@@ -31,7 +31,8 @@ struct FailoverOutlook {
         let isCountedAsSilent = replicas[0].view.contains {
             $0.id == primary.id && !$0.flags.isDisjoint(with: [.suspected, .failed])
         }
-        (voteCount, quorum) = (max(0, voterCount - silentCount - (isCountedAsSilent ? 0 : 1)), voterCount / 2 + 1)
+        voteCount = max(0, voterCount - silentCount - (isCountedAsSilent ? 0 : 1))
+        quorum = voterCount / 2 + 1
     }
 
     var hasVotes: Bool { voteCount >= quorum }

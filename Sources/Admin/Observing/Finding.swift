@@ -10,7 +10,10 @@ package struct Finding: Sendable, Encodable {
     package let remedy: String
 
     init(_ kind: FindingKind, _ text: String, remedy: String) {
-        (self.kind, severity, self.text, self.remedy) = (kind, kind.severity, text, remedy)
+        self.kind = kind
+        severity = kind.severity
+        self.text = text
+        self.remedy = remedy
     }
 
     package var isError: Bool { severity == .error }

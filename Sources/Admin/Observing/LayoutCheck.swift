@@ -10,7 +10,9 @@ struct LayoutCheck {
     private let entry: NodeAddress
 
     init(_ survey: Survey, _ autopilot: AutopilotReport?, entry: NodeAddress) {
-        (self.survey, self.autopilot, self.entry) = (survey, autopilot, entry)
+        self.survey = survey
+        self.autopilot = autopilot
+        self.entry = entry
     }
 
     var findings: [Finding] {

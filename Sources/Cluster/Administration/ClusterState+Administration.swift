@@ -94,7 +94,8 @@ extension ClusterState {
         handOver.reset(&core)
         voter.reset()
         readiness = Readiness()
-        (core.nodes.roll, core.epochs.lastWon) = (VoterRoll(), nil)
+        core.nodes.roll = VoterRoll()
+        core.epochs.lastWon = nil
         if hard {
             core.standing.isNew = true
             restart.forgetStart(&core)

@@ -16,7 +16,10 @@ enum OpenSlotTracking {
             // Until the claim of the new owner arrives, the open state sends clients to the right node.
             let isOwned = core.slots.owner(of: slot) == primary
             if NodeID(text) != core.nodes[primary].id {
-                if !isOwned { (core.slots.migrating[slot], core.slots.unresolved.migrating[slot]) = (nil, nil) }
+                if !isOwned {
+                    core.slots.migrating[slot] = nil
+                    core.slots.unresolved.migrating[slot] = nil
+                }
             } else if !isOwned {
                 core.slots.finishedImports.insert(slot)
             } else if !holdsKeys || core.slots.migrating[slot] == nil {

@@ -17,7 +17,9 @@ public struct SlotRelease: Sendable {
 
     /// - Parameter name: the name of the migration.
     public init(of slots: SlotSet, name: NodeID, to target: NodeID) {
-        (self.slots, self.name, self.target) = (slots, name, target)
+        self.slots = slots
+        self.name = name
+        self.target = target
     }
 
     /// Call this before writes are paused, so that clients do not wait for the disk.

@@ -158,7 +158,9 @@ public struct ModuleMessage: Equatable, Sendable {
     public var payload: [UInt8]
 
     package init(module: UInt64, type: UInt8, payload: [UInt8]) {
-        (self.module, self.type, self.payload) = (module, type, payload)
+        self.module = module
+        self.type = type
+        self.payload = payload
     }
 
     /// Encodes a name as a module id: nine characters of six bits each, the first in the highest bits, then ten bits

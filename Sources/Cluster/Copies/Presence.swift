@@ -20,7 +20,8 @@ struct Presence: Sendable {
 
     mutating func adopt(_ mark: MembershipMark?, at now: Instant) {
         if run != nil, mark?.run != run { restartedAt = now }
-        (run, status) = (mark?.run, mark?.status ?? [])
+        run = mark?.run
+        status = mark?.status ?? []
     }
 
     mutating func noteContender(_ run: RunID, at now: Instant) { if contender?.run != run { contender = (run, now) } }

@@ -33,7 +33,8 @@ extension Recollection {
                 let replicas = words[5...].parsed(by: { NodeID($0) })
             else { return nil }
             self.init(digest: UInt64(words[0]), epoch: epoch, offset: offset, shard: ShardID(shard))
-            (self.slots, self.replicas) = (slots, replicas)
+            self.slots = slots
+            self.replicas = replicas
             return
         }
         return nil

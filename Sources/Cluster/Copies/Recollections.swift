@@ -32,12 +32,10 @@ enum Recollections {
                 $0 == .myself || core.nodes[$0].bytesReceived != nil
             }
             .prefix(Recollection.replicaLimit)
-            (recollection.epoch, recollection.offset) = (
-                core.nodes[index].configEpoch, core.nodes[index].presence.changeOffset
-            )
-            (recollection.slots, recollection.replicas) = (
-                core.inheritance(of: index), replicas.map { core.nodes[$0].id }
-            )
+            recollection.epoch = core.nodes[index].configEpoch
+            recollection.offset = core.nodes[index].presence.changeOffset
+            recollection.slots = core.inheritance(of: index)
+            recollection.replicas = replicas.map { core.nodes[$0].id }
             let mentioned = gossip.map(\.id) + [core.myself.id]
             gossip += replicas.filter { !mentioned.contains(core.nodes[$0].id) }.map(core.gossipEntry(about:))
         }

@@ -26,7 +26,8 @@ struct Reentry: Sendable {
     }
 
     mutating func reset(_ core: inout ClusterCore) {
-        (isForgotten, lacksSharedState) = (false, false)
+        isForgotten = false
+        lacksSharedState = false
         publish(to: &core.standing)
     }
 
@@ -48,7 +49,8 @@ struct Reentry: Sendable {
     /// Applies a PONG on the link to a member.
     mutating func noteRegard(of index: NodeIndex, in header: BusHeader, on id: LinkID, _ core: inout ClusterCore) {
         if core.links[id].hasAnswered {
-            (hasKnownThisNode[index], hasAcceptedThisRun[index]) = (true, true)
+            hasKnownThisNode[index] = true
+            hasAcceptedThisRun[index] = true
             // An older version gives no recollection.
             if header.membership?.run == nil { noteSharedStateIsCurrent(&core) }
         }
@@ -93,7 +95,8 @@ struct Reentry: Sendable {
                 ? "The cluster has forgotten this node. It serves no client until it has joined again"
                 : "The members know this node again"
         )
-        (isForgotten, lacksSharedState) = (isForgottenNow, true)
+        isForgotten = isForgottenNow
+        lacksSharedState = true
         publish(to: &core.standing)
         for index in core.nodes.indices { core.nodes[index].hasRecollected = false }
         core.schedule([.healthCheck, .slotMap])

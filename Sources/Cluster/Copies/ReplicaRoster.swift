@@ -11,7 +11,10 @@ public struct ReplicaClaim: Equatable, Sendable {
     public var port: Int
 
     public init(id: NodeID?, run: RunID?, host: String, port: Int) {
-        (self.id, self.run, self.host, self.port) = (id, run, host, port)
+        self.id = id
+        self.run = run
+        self.host = host
+        self.port = port
     }
 }
 

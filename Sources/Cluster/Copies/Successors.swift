@@ -5,7 +5,8 @@ enum Successors {
     /// be the only seed.
     static func noteOccupant(_ header: BusHeader, at index: NodeIndex, _ reentry: Reentry, _ core: inout ClusterCore) {
         guard let mark = header.membership, mark.status.contains(.isNew) else { return }
-        (core.nodes[index].succession.occupant, core.nodes[index].succession.invitation) = (header.sender, nil)
+        core.nodes[index].succession.occupant = header.sender
+        core.nodes[index].succession.invitation = nil
         guard !core.isUnformed, mark.flags.contains(.isFree), !mark.flags.contains(.holdsKeys), header.slots.isEmpty
         else { return }
         core.nodes[index].succession.invitation = .init(

@@ -76,7 +76,8 @@ struct Contacts: Sendable {
             send(ContactQuery(isBacked ? .answer : .refusal, askedAt: query.askedAt), on: link, &core)
         case .refusal:
             guard link == core.nodes[sender].outbound else { return }
-            (answersQueries[sender], askedAt[sender]) = (true, core.now)
+            answersQueries[sender] = true
+            askedAt[sender] = core.now
             // A PING carries this node's claim, which the other node may lack.
             if core.nodes[sender].pingSent == nil { core.sendShortPing(on: link) }
         case .answer:

@@ -90,7 +90,10 @@ struct ReplicationState: Sendable {
     }
 
     /// Records that the loaded files are an old copy, which any other data of the shard outrank.
-    mutating func noteOutdatedFiles() { (last, upToDateAt) = (DataPosition(standing: .restarted), nil) }
+    mutating func noteOutdatedFiles() {
+        last = DataPosition(standing: .restarted)
+        upToDateAt = nil
+    }
 
     /// Records that this node has got another primary.
     ///

@@ -62,7 +62,8 @@ struct HandOver: Sendable {
     mutating func remove(_ member: NodeIndex) { candidacy.remove(member) }
 
     mutating func reset(_ core: inout ClusterCore) {
-        (renewal, collidingEpoch) = (Renewal(), nil)
+        renewal = Renewal()
+        collidingEpoch = nil
         publish(to: &core.standing)
     }
 
@@ -334,7 +335,8 @@ struct HandOver: Sendable {
             offerRole(&core)
             core.add(.forgetConfirmations)
         }
-        (core.nodes[.myself].configEpoch, core.epochs.lastWon) = (attempt.terms.epoch, attempt.terms.epoch)
+        core.nodes[.myself].configEpoch = attempt.terms.epoch
+        core.epochs.lastWon = attempt.terms.epoch
         for index in core.nodes.indices { core.nodes[index].leaseTimes.knowsRivalSince = nil }
         for voter in voters { core.noteContact(with: voter, at: attempt.requestedAt) }
         Candidacy.take(attempt.terms.transfers, &core)

@@ -62,7 +62,9 @@ enum Recognition {
     /// node which it knows at this address is gone.
     static func sendAnonymous(_ type: BusMessageType, on id: LinkID, _ core: inout ClusterCore) {
         var header = core.header()
-        (header.sender, header.slots, header.replicaOf) = (.random(using: &core.random), SlotSet(), nil)
+        header.sender = .random(using: &core.random)
+        header.slots = SlotSet()
+        header.replicaOf = nil
         (header.currentEpoch, header.configEpoch, header.replicationOffset) = (0, 0, 0)
         (header.flags, header.traits, header.handOver, header.membership) = ([.myself, .primary], [], [], nil)
         let body: BusBody = type == .ping ? .ping(Heartbeat()) : .pong(Heartbeat())

@@ -46,7 +46,10 @@ struct Seeds: Sendable {
     }
 
     /// Forgets the nodes that have answered, at CLUSTER RESET.
-    mutating func reset() { (answers, seats) = (SeedAnswers(), SeedSeats()) }
+    mutating func reset() {
+        answers = SeedAnswers()
+        seats = SeedSeats()
+    }
 
     /// The number of seeds that lead to one of these members.
     func seedCount(among members: [NodeIndex], _ core: ClusterCore) -> Int {

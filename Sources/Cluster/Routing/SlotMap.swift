@@ -77,7 +77,8 @@ public final class SlotMap: Sendable {
         owners = state.core.slots.owners
         migrating = state.core.slots.migrating.mapValues(\.rawValue)
         importing = state.core.slots.importing.mapValues(\.rawValue)
-        (undecided, readable) = (state.handOver.offers.undecidedSlots(state.core), state.handOver.imports.readableSlots)
+        undecided = state.handOver.offers.undecidedSlots(state.core)
+        readable = state.handOver.imports.readableSlots
         members = state.nodes.indices.sorted().filter { !state.nodes[$0].isInHandshake }.map { index in
             Member(
                 index: index,
@@ -117,9 +118,10 @@ public final class SlotMap: Sendable {
         topologyHash = map.topologyHash
         singleShard = map.singleShard.withoutLease
         isForgotten = map.isForgotten
-        (members, servedSlots, ownsAllSlots, gatewayObstacle) = (
-            map.members, nil, map.ownsAllSlots, map.gatewayObstacle
-        )
+        members = map.members
+        servedSlots = nil
+        ownsAllSlots = map.ownsAllSlots
+        gatewayObstacle = map.gatewayObstacle
         memberWithoutTransactions = map.memberWithoutTransactions
         owners = map.owners
         migrating = map.migrating
@@ -134,9 +136,17 @@ public final class SlotMap: Sendable {
         owners = (0..<slotCount).map { slots.contains($0) ? NodeIndex.myself.rawValue : .max }
         (isPrimary, primary, health) = (true, nil, .ok)
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
-        (preferredEndpoint, topologyHash, isForgotten, singleShard) = (.ip, 0, false, SingleShard())
-        (members, servedSlots, ownsAllSlots, gatewayObstacle) = ([], nil, false, nil)
-        (undecided, readable, memberWithoutTransactions) = ((SlotSet(), SlotSet()), SlotSet(), nil)
+        preferredEndpoint = .ip
+        topologyHash = 0
+        isForgotten = false
+        singleShard = SingleShard()
+        members = []
+        servedSlots = nil
+        ownsAllSlots = false
+        gatewayObstacle = nil
+        undecided = (SlotSet(), SlotSet())
+        readable = SlotSet()
+        memberWithoutTransactions = nil
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
         }

@@ -55,7 +55,10 @@ package struct PauseSwitch: Comparable, Sendable {
 
     package var word: String { "\(version):\(isPaused)" }
 
-    package mutating func set(isPaused: Bool) { (version, self.isPaused) = (min(version, .max - 1) + 1, isPaused) }
+    package mutating func set(isPaused: Bool) {
+        version = min(version, .max - 1) + 1
+        self.isPaused = isPaused
+    }
 
     package static func < (one: Self, other: Self) -> Bool {
         (one.version, one.isPaused ? 1 : 0) < (other.version, other.isPaused ? 1 : 0)
@@ -68,7 +71,8 @@ extension PauseSwitch {
         guard fields.count == 2, let version = UInt32(fields[0]), let isPaused = Bool(String(fields[1])) else {
             return nil
         }
-        (self.version, self.isPaused) = (version, isPaused)
+        self.version = version
+        self.isPaused = isPaused
     }
 }
 
@@ -86,7 +90,9 @@ package struct Promise: Equatable, Sendable {
     package let part: Part
 
     package init(name: NodeID, founder: NodeID, part: Part) {
-        (self.name, self.founder, self.part) = (name, founder, part)
+        self.name = name
+        self.founder = founder
+        self.part = part
     }
 
     package var word: String {

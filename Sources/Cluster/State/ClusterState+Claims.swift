@@ -191,7 +191,8 @@ extension ClusterState {
         failover.endElection(&core)
         core.slots.closeAll()
         core.becomePrimary(.myself)
-        (core.nodes[.myself].configEpoch, core.nodes[.myself].shard) = (recollection.epoch, recollection.shard)
+        core.nodes[.myself].configEpoch = recollection.epoch
+        core.nodes[.myself].shard = recollection.shard
         core.setOwner(of: core.myself.slots.subtracting(claim), to: nil)
         core.setOwner(of: claim, to: .myself)
         for replica in core.nodes.replicas(of: .myself) where core.nodes[replica].bytesReceived == nil {

@@ -138,7 +138,8 @@ extension ClusterState {
         core.nodes[index].bytesReceived = core.now
         core.nodes[index].presence.adopt(header.membership, at: core.now)
         if core.nodes[index].isReplaced { core.schedule(.save) }
-        (core.nodes[index].succession.occupant, core.nodes[index].succession.successor) = (nil, nil)
+        core.nodes[index].succession.occupant = nil
+        core.nodes[index].succession.successor = nil
         core.nodes[index].reported.holdsKeys = header.membership?.flags.contains(.holdsKeys)
         core.nodes[index].reported.sharesState = header.membership?.flags.contains(.sharesState) ?? false
         core.noteOffset(header.replicationOffset, of: index)

@@ -16,7 +16,8 @@ public struct ShardOutlook: Sendable {
             $0 != .myself && nodes[$0].flags.isDisjoint(with: [.failed, .suspected])
         }
         let replicas = answering.filter { nodes[$0].replicaOf == .myself }
-        (awaitsHandOver, lacksReplica) = (state.handOver.offers.obstacle != nil, replicas.isEmpty)
+        awaitsHandOver = state.handOver.offers.obstacle != nil
+        lacksReplica = replicas.isEmpty
         guard !lacksReplica else { return }
         lacksCandidate = !Readiness.copies(ofShardOf: .myself, among: replicas, state.restart, state.core).contains {
             $0 != .myself && !nodes[$0].flags.contains(.noFailover)

@@ -62,9 +62,8 @@ enum RollExchange {
         }
         if roll.namesVoters != core.nodes.roll.namesVoters { core.schedule(.pongBroadcast) }
         core.nodes.roll = roll
-        (core.epochs.current, core.epochs.lastVote) = (
-            max(core.epochs.current, roll.epoch), max(core.epochs.lastVote, roll.epoch)
-        )
+        core.epochs.current = max(core.epochs.current, roll.epoch)
+        core.epochs.lastVote = max(core.epochs.lastVote, roll.epoch)
         core.schedule([.durableSave, .healthCheck])
         lease.renew(&core)
     }

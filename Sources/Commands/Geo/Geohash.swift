@@ -15,7 +15,10 @@ package struct GeoPosition: Equatable, Sendable {
     package static let longitudes = -180.0...180.0
     package static let latitudes = -85.05112878...85.05112878
 
-    package init(longitude: Double, latitude: Double) { (self.longitude, self.latitude) = (longitude, latitude) }
+    package init(longitude: Double, latitude: Double) {
+        self.longitude = longitude
+        self.latitude = latitude
+    }
 
     /// Returns the great-circle distance in metres, by the haversine formula.
     package func distance(to other: GeoPosition) -> Double {

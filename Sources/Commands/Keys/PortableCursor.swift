@@ -32,8 +32,10 @@ public struct PortableCursor {
     public init(_ text: Bytes) { self.init(number: ScanCursor(text)?.number ?? 0) }
 
     init(number: UInt64) {
-        (slot, position) = (Int(number & 0x3FFF), number >> 14 & (Self.positionLimit - 1))
-        (isAtTarget, tag) = (number >> 38 & 1 == 1, number >> 39 & 0x3FFF)
+        slot = Int(number & 0x3FFF)
+        position = number >> 14 & (Self.positionLimit - 1)
+        isAtTarget = number >> 38 & 1 == 1
+        tag = number >> 39 & 0x3FFF
     }
 
     var number: UInt64 {
@@ -46,7 +48,10 @@ public struct PortableCursor {
     /// Visits about `count` keys, and moves the cursor past them. This node must have its slot.
     mutating func advance(by count: Int, _ call: Call, _ visit: (Entry) -> Void) {
         let (ownTag, first) = (call.seedTag(bitCount: 14), slot)
-        if tag != ownTag { (position, tag) = (0, ownTag) }
+        if tag != ownTag {
+            position = 0
+            tag = ownTag
+        }
         var (keysLeft, bucketsLeft) = (count, min(count, .max / 10) * 10)
         while slot < slotCount {
             let presence = call.host.presence(ofSlot: slot)
@@ -62,7 +67,8 @@ public struct PortableCursor {
             } else if presence == .migrating {
                 return (isAtTarget, tag) = (true, 0)
             } else {
-                (slot, isAtTarget) = (slot + 1, false)
+                slot += 1
+                isAtTarget = false
             }
         }
     }

@@ -30,7 +30,8 @@ extension Call {
         } else {
             let consumer = consumer(3, of: group, in: value, under: 1)
             if id == .zero {
-                (consumer.seenTime, consumer.activeTime) = (time, count)
+                consumer.seenTime = time
+                consumer.activeTime = count
             } else {
                 let delivery = (0...max(0, now)).contains(time) ? time : now
                 value.put(

@@ -250,7 +250,8 @@ public final class Command: Sendable {
         self.summary = summary
         arity = .atLeast(body == nil ? 2 : 1)
         keys = []
-        (element, routing) = (0, .local)
+        element = 0
+        routing = .local
         let flags = flags ?? (body == nil ? [] : [.loading, .stale])
         self.flags = flags
         traitBits = Atomic(traits.rawValue)
@@ -295,16 +296,31 @@ public final class Command: Sendable {
         subcommands: [Command]? = nil,
         _ body: Body? = nil
     ) {
-        (self.flags, self.routing, self.scope) = (
-            flags ?? original.flags, routing ?? original.routing, scope ?? original.scope
-        )
-        (self.subcommands, self.body) = (subcommands ?? original.subcommands, body ?? original.body)
-        (name, ownName, isHidden, summary) = (original.name, original.ownName, original.isHidden, original.summary)
-        (arity, keys, keyRange, element) = (original.arity, original.keys, original.keyRange, original.element)
-        (group, since, history, status) = (original.group, original.since, original.history, original.status)
-        (complexity, categories, tips) = (original.complexity, original.categories, original.tips)
-        (syntax, secrets, prefetchedKey) = (original.syntax, original.secrets, original.prefetchedKey)
-        (isQuick, usesOtherDatabases) = (original.isQuick, original.usesOtherDatabases)
+        self.flags = flags ?? original.flags
+        self.routing = routing ?? original.routing
+        self.scope = scope ?? original.scope
+        self.subcommands = subcommands ?? original.subcommands
+        self.body = body ?? original.body
+        name = original.name
+        ownName = original.ownName
+        isHidden = original.isHidden
+        summary = original.summary
+        arity = original.arity
+        keys = original.keys
+        keyRange = original.keyRange
+        element = original.element
+        group = original.group
+        since = original.since
+        history = original.history
+        status = original.status
+        complexity = original.complexity
+        categories = original.categories
+        tips = original.tips
+        syntax = original.syntax
+        secrets = original.secrets
+        prefetchedKey = original.prefetchedKey
+        isQuick = original.isQuick
+        usesOtherDatabases = original.usesOtherDatabases
         usesData = if case .nothing = scope { false } else { original.usesData }
         traitBits = Atomic(original.traits.rawValue)
         index = original.index

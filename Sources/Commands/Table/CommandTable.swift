@@ -59,7 +59,8 @@ public final class CommandTable: @unchecked Sendable {
         all = declared.flatMap { [$0] + $0.shownSubcommands.sorted { $0.name < $1.name } }
         indexCount = Self.number(all)
         valueTypes = features.flatMap { $0.valueTypes }
-        (modules, stateTypes) = (features.compactMap(\.module), features.compactMap { $0.state })
+        modules = features.compactMap(\.module)
+        stateTypes = features.compactMap { $0.state }
 
         var capacity = 64
         while capacity < named.count * 16 { capacity *= 2 }

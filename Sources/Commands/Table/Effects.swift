@@ -82,7 +82,8 @@ public final class Effects {
         guard kept.count < lastCommand.count else { return }
         effects.replaceSubrange(lastCommand, with: kept)
         // Some may have been removals. Too low a count only encloses the effects in a transaction.
-        (lastCommand, removalCount) = (lastCommand.lowerBound..<lastCommand.lowerBound + kept.count, 0)
+        lastCommand = lastCommand.lowerBound..<lastCommand.lowerBound + kept.count
+        removalCount = 0
     }
 
     public func removeAll() {
@@ -167,7 +168,9 @@ public final class Effects {
             for index in 0..<arguments.count { text.bulk(arguments[index]) }
             effects.append(Effect(database: database, bytes: start..<text.mark, readers: readers))
         }
-        (isChanged, areRecorded, lastCommand) = (false, false, lastCommand.upperBound..<effects.count)
+        isChanged = false
+        areRecorded = false
+        lastCommand = lastCommand.upperBound..<effects.count
     }
 }
 

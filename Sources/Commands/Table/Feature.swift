@@ -14,7 +14,9 @@ public struct Feature: Sendable {
         public let isAlwaysListed: Bool
 
         public init(_ name: String, version: Int, isAlwaysListed: Bool = false) {
-            (self.name, self.version, self.isAlwaysListed) = (name, version, isAlwaysListed)
+            self.name = name
+            self.version = version
+            self.isAlwaysListed = isAlwaysListed
         }
     }
 
@@ -30,7 +32,10 @@ public struct Feature: Sendable {
         module: Module? = nil,
         state: (any FeatureState.Type)? = nil
     ) {
-        (self.commands, self.valueTypes, self.module, self.state) = (commands, valueTypes, module, state)
+        self.commands = commands
+        self.valueTypes = valueTypes
+        self.module = module
+        self.state = state
     }
 }
 

@@ -36,7 +36,10 @@ public struct SavedState: Sendable {
     /// Encode what takes long to derive from the keys. They run on the thread that writes the file.
     public let caches: [@Sendable () -> [UInt8]]
 
-    public init(_ data: ModuleData, caches: [@Sendable () -> [UInt8]]) { (self.data, self.caches) = (data, caches) }
+    public init(_ data: ModuleData, caches: [@Sendable () -> [UInt8]]) {
+        self.data = data
+        self.caches = caches
+    }
 }
 
 public enum FeatureEvent: Sendable {

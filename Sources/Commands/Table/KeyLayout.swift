@@ -21,12 +21,21 @@ public struct KeyLayout {
             count += 1
         }
         guard count > 0, let find = command.keys.first?.find else { return nil }
-        (self.first, self.count) = (first, count)
+        self.first = first
+        self.count = count
         switch find {
-        case .range(_, let step, let limit): (self.step, countPosition, isPaired) = (step, nil, limit == 2)
+        case .range(_, let step, let limit):
+            self.step = step
+            countPosition = nil
+            isPaired = limit == 2
         case .count(let place, let start, let step):
-            (self.step, countPosition, isPaired) = (step, first - start + place, false)
-        case .unknown: (step, countPosition, isPaired) = (1, nil, false)
+            self.step = step
+            countPosition = first - start + place
+            isPaired = false
+        case .unknown:
+            step = 1
+            countPosition = nil
+            isPaired = false
         }
     }
 

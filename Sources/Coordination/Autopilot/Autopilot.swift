@@ -122,7 +122,8 @@ struct Autopilot: ClusterService {
         case .survey(let round, let pause, let status):
             adopt(pause, &state.core)
             guard state.nodes[sender].id == state.core.autopilotCoordinator else { return }
-            (news, reported) = ((status, state.core.now), (state.nodes[sender].id, round, state.core.now))
+            news = (status, state.core.now)
+            reported = (state.nodes[sender].id, round, state.core.now)
             state.core.send(.report(round: round, orders.report(state)), on: link)
             if status.state == .idle { dropLeftovers(&state) }
         case .report(let round, let report):
@@ -200,7 +201,8 @@ struct Autopilot: ClusterService {
         if status.state == .waiting, status != news?.status {
             state.core.log(.verbose, "Autopilot: waiting. \(status.reason)")
         }
-        (self.coordinator, news) = (coordinator, (status, state.core.now))
+        self.coordinator = coordinator
+        news = (status, state.core.now)
     }
 
     /// Takes the next step if there is one.

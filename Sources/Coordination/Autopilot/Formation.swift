@@ -138,6 +138,9 @@ struct Formation: Sendable {
             try? state.replicate("\(state.nodes[primary].id)", hasKeys: state.core.holdsKeys, at: state.core.now)
         default: break
         }
-        state.core.changeRecord { ($0.promise, $0.isGrowing) = (nil, false) }
+        state.core.changeRecord {
+            $0.promise = nil
+            $0.isGrowing = false
+        }
     }
 }

@@ -124,7 +124,10 @@ struct Orders: Sendable {
             let hasKeys = state.core.holdsKeys || !state.myself.slots.isEmpty
             let hasReset = (try? state.reset(hard: true, hasKeys: hasKeys, at: state.core.now)) != nil
             task = nil
-            state.core.changeRecord { ($0.hasLeft, $0.isDraining) = (true, false) }
+            state.core.changeRecord {
+                $0.hasLeft = true
+                $0.isDraining = false
+            }
             return hasReset
         case .measuring(_, _, let start), .sizing(_, _, _, let start):
             if state.core.now - start > .seconds(120) { task = nil }

@@ -133,7 +133,8 @@ private struct Seats {
         guard other.shard != one.shard, closeness(of: b, at: one) + closeness(of: a, at: other) < before else {
             return false
         }
-        (shards[one.shard][one.rank], shards[other.shard][other.rank]) = (b, a)
+        shards[one.shard][one.rank] = b
+        shards[other.shard][other.rank] = a
         return true
     }
 

@@ -218,7 +218,8 @@ struct Sharing: ClusterService {
     mutating func reset(_ state: inout ClusterState) {
         let former = exchange(&self, with: Sharing())
         for round in former.rounds { end(round, &state.core) }
-        (lastRoundNumber, state.core.standing.sharedDigest) = (former.lastRoundNumber, nil)
+        lastRoundNumber = former.lastRoundNumber
+        state.core.standing.sharedDigest = nil
         if !former.table.isEmpty { state.core.schedule(.sharedTable) }
     }
 

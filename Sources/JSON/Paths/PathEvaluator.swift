@@ -48,7 +48,10 @@ struct PathEvaluator {
     /// The depth of the recursion. Filters can begin at the root again, so the depth of the document does not bound it.
     private var depth = 0
 
-    fileprivate init(root: JSONNode, work: Work) { (self.root, self.work) = (root, work) }
+    fileprivate init(root: JSONNode, work: Work) {
+        self.root = root
+        self.work = work
+    }
 
     mutating func nodes(of query: PathQuery, at current: JSONNode) throws(JSONError) -> [JSONNode] {
         guard let start = try node(after: query, at: current) else { return [] }

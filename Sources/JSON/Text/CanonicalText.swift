@@ -128,14 +128,20 @@ extension Bytes {
     /// The number of values in the container that is the whole text.
     var childCount: Int {
         var (offset, found) = (1, 0)
-        while offset < count - 1 { (offset, found) = (endOfValue(at: offset) + 1, found + 1) }
+        while offset < count - 1 {
+            offset = endOfValue(at: offset) + 1
+            found += 1
+        }
         return found
     }
 
     /// Returns where an element of the array begins that is the whole text; `count` if there are fewer.
     func start(ofElement index: Int) -> Int {
         var (offset, remaining) = (count == 2 ? 2 : 1, index)
-        while remaining > 0, offset < count { (offset, remaining) = (endOfValue(at: offset) + 1, remaining - 1) }
+        while remaining > 0, offset < count {
+            offset = endOfValue(at: offset) + 1
+            remaining -= 1
+        }
         return offset
     }
 

@@ -10,7 +10,10 @@ struct JSONNode {
     /// Where the name begins, for a member that comes from `children`.
     private var nameStart = 0
 
-    init(_ piece: Piece, at range: Range<Int>) { (self.piece, self.range) = (piece, range) }
+    init(_ piece: Piece, at range: Range<Int>) {
+        self.piece = piece
+        self.range = range
+    }
 
     private var isBlock: Bool { piece.text[range.lowerBound] == .placeholder }
     private var blockIndex: Int { piece.blockIndices(in: range).lowerBound }
@@ -85,12 +88,14 @@ struct JSONNode {
 
         fileprivate init(_ piece: Piece, container: Range<Int>) {
             chunk = RopeChunk(whole: piece, count: 0)
-            (offset, end) = (container.lowerBound + 1, container.upperBound - 1)
+            offset = container.lowerBound + 1
+            end = container.upperBound - 1
             isObject = piece.text[container.lowerBound] == .objectStart
         }
 
         fileprivate init(_ block: Block) {
-            (chunk, isObject) = (RopeChunk(whole: Piece(), count: 0), block.kind == .object)
+            chunk = RopeChunk(whole: Piece(), count: 0)
+            isObject = block.kind == .object
             if block.kind.isContainer { rope = block.rope }
         }
 

@@ -7,7 +7,10 @@ struct NameIndex: Sendable {
         let hash: UInt32
         let chunk: UInt32
 
-        init(_ name: [UInt8], chunk: Int) { (hash, self.chunk) = (NameIndex.hash(of: name), UInt32(chunk)) }
+        init(_ name: [UInt8], chunk: Int) {
+            hash = NameIndex.hash(of: name)
+            self.chunk = UInt32(chunk)
+        }
     }
 
     /// Empty if the node has children.

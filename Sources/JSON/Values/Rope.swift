@@ -28,7 +28,8 @@ struct Rope: Sendable {
     }
 
     private init(chunks: [RopeChunk], branches: [Rope]) {
-        (self.chunks, self.branches) = (chunks, branches)
+        self.chunks = chunks
+        self.branches = branches
         for chunk in chunks { totals.add(chunk.totals) }
         for branch in branches { totals.add(branch.totals) }
     }

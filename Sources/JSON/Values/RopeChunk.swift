@@ -18,9 +18,16 @@ struct RopeChunk: Sendable {
     /// So many numbers take 6 KB with the header of their array.
     private static var greatestPackedCount: Int { 764 }
 
-    init(whole piece: Piece, count: Int) { (self.piece, self.count) = (piece, count) }
+    init(whole piece: Piece, count: Int) {
+        self.piece = piece
+        self.count = count
+    }
 
-    private init(elements piece: Piece, count: Int) { (self.piece, self.count, weight) = (piece, count, count) }
+    private init(elements piece: Piece, count: Int) {
+        self.piece = piece
+        self.count = count
+        weight = count
+    }
 
     private init(packing numbers: [Double]) {
         self.init(elements: Piece(), count: numbers.count)
@@ -85,7 +92,10 @@ struct RopeChunk: Sendable {
         return count > 1 && piece.size > Piece.greatestSize ? Self.cutting(piece) : nil
     }
 
-    private mutating func unpack() { (piece, numbers) = (unpacked, []) }
+    private mutating func unpack() {
+        piece = unpacked
+        numbers = []
+    }
 
     private static func packed(_ element: Piece) -> Double? {
         element.node.kind == .number ? element.node.number?.double : nil
@@ -109,7 +119,8 @@ struct RopeChunk: Sendable {
         while end < text.count, count < greatestPackedCount, text[end].isDecimalDigit || text[end] == .minus {
             let next = text.endOfValue(at: end)
             guard text[end..<next].kind == .number else { break }
-            (end, count) = (next + 1, count + 1)
+            end = next + 1
+            count += 1
         }
         guard count >= 32, end - offset > MemoryLayout<Double>.size * count else { return nil }
         let numbers = (0..<count).map { _ in
@@ -127,7 +138,9 @@ struct RopeChunk: Sendable {
             let end = text.endOfValue(at: offset)
             let more = blocks.isEmpty ? 0 : text[offset..<end].placeholderCount
             if count > 0, Piece.size(textCount: end - start, blockCount: blockCount + more) > usualSize { break }
-            (offset, count, blockCount) = (end + 1, count + 1, blockCount + more)
+            offset = end + 1
+            count += 1
+            blockCount += more
         }
         var piece = Piece(text: text[start - 1..<offset].array, blocks: Array(blocks.prefix(blockCount)))
         piece.text[0] = .arrayStart

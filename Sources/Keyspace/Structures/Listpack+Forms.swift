@@ -99,7 +99,8 @@ extension Listpack {
                 var pairs = SIMD16<UInt8>(repeating: 1)
                 pairs.evenHalf = numbers
                 unsafe target.storeBytes(of: pairs, toByteOffset: written, as: SIMD16<UInt8>.self)
-                (offset, written) = (offset &+ count, written &+ 2 &* count)
+                offset &+= count
+                written &+= 2 &* count
             } else if case let byteCount = contentEnd(of: offset) &- offset, byteCount <= 32, written &+ 33 <= capacity,
                 offset &+ 32 <= endOffset
             {

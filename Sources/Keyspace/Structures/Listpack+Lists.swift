@@ -96,7 +96,8 @@ extension Listpack {
             while case let offset = local.position, local.next() != nil {
                 collected.noteElement(from: offset, to: local.position)
             }
-            (loader, outline) = (local, collected)
+            loader = local
+            outline = collected
             return true
         }
         if needsMarks() { self = MarkedListpack(marking: self, by: outline, memory: memory).pack }

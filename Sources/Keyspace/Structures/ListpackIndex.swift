@@ -11,7 +11,8 @@ struct ListpackIndex {
 
     /// Indexes the first element and each `stride`-th after it. Returns nil if two of them are equal.
     init?(_ pack: Listpack, stride: Int = 1, hasher: KeyHasher) {
-        (self.pack, self.hasher) = (pack, hasher)
+        self.pack = pack
+        self.hasher = hasher
         offsets = Array(repeating: 0, count: 2 << (Int.bitWidth - (pack.count / stride).leadingZeroBitCount))
         var (offset, end) = (pack.firstOffset, pack.endOffset)
         while offset < end {

@@ -13,13 +13,16 @@ public struct ModuleData: Sendable {
     public let fields: [UInt8]
 
     public init(name: String, encoding: Int, fields: [UInt8]) {
-        (self.name, self.encoding, self.fields) = (name, encoding, fields)
+        self.name = name
+        self.encoding = encoding
+        self.fields = fields
     }
 
     /// - Parameter end: the offset after the end mark.
     init(from decoder: inout RDBDecoder, until end: Int) throws(RDBError) {
         let id = try decoder.readLength()
-        (name, encoding) = (moduleName(id), Int(id & 1023))
+        name = moduleName(id)
+        encoding = Int(id & 1023)
         if decoder.offset < end - 1 { _ = try decoder.readModuleNumber() }
         fields = try decoder.read(byteCount: max(0, end - 1 - decoder.offset)).array
     }

@@ -22,7 +22,8 @@ public struct RDBReadingRules: Sendable {
     public var moduleNames: [String]
 
     public init(valueTypes: [any StoredValue.Type] = [], moduleNames: [String] = []) {
-        (self.valueTypes, self.moduleNames) = (valueTypes, moduleNames)
+        self.valueTypes = valueTypes
+        self.moduleNames = moduleNames
     }
 }
 

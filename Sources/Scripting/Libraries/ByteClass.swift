@@ -12,9 +12,13 @@ struct ByteClass {
     @inline(always)
     init(_ letter: UInt8) {
         if let members = Self.members(ofClass: letter | 0x20) {
-            (bits, base, isComplement) = (members, 0, letter.isUppercase)
+            bits = members
+            base = 0
+            isComplement = letter.isUppercase
         } else {
-            (bits, base, isComplement) = (1, letter, false)
+            bits = 1
+            base = letter
+            isComplement = false
         }
     }
 

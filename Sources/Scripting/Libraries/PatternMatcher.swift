@@ -107,10 +107,12 @@ struct PatternMatcher {
             switch (self[item], self[item &+ 1]) {
             case ("(", let next):
                 try beginCapture(at: offset, isOffset: next == ")")
-                (item, depth) = (item &+ (next == ")" ? 2 : 1), depth &+ 1)
+                item = item &+ (next == ")" ? 2 : 1)
+                depth &+= 1
             case (")", _):
                 try endCapture(at: offset)
-                (item, depth) = (item &+ 1, depth &+ 1)
+                item &+= 1
+                depth &+= 1
             case ("$", 0): return offset == text.count ? offset : nil
             case ("%", let letter) where letter == "b" || letter == "f" || letter.isDigit:
                 guard let next = try matchSpecial(item, at: offset) else { return nil }
@@ -136,7 +138,8 @@ struct PatternMatcher {
             while true {
                 if let result = try match(from: rest, at: end, depth: depth) { return result }
                 guard try matches(set, at: end) else { return nil }
-                (end, progress) = (end + 1, before)
+                end += 1
+                progress = before
             }
         }
         let (least, most) = (quantifier == "+" ? offset + 1 : offset, quantifier == "?" ? offset + 1 : text.count)
@@ -144,7 +147,8 @@ struct PatternMatcher {
         if rest == pattern.count, depth < Self.depthLimit { return end >= least ? end : nil }
         while end >= least {
             if let result = try match(from: rest, at: end, depth: depth) { return result }
-            (end, progress) = (end - 1, before)
+            end -= 1
+            progress = before
         }
         return nil
     }

@@ -17,7 +17,9 @@ final class Budget {
 
     /// - Parameter isQuick: whether the work ends with `takesLong` after a millisecond.
     init(isQuick: Bool, deadline: Int64 = .max, isAbandoned: @escaping () -> Bool = { false }) {
-        (self.isQuick, self.deadline, self.isAbandoned) = (isQuick, deadline, isAbandoned)
+        self.isQuick = isQuick
+        self.deadline = deadline
+        self.isAbandoned = isAbandoned
     }
 
     static var now: Int64 { Clock.monotonicNanoseconds() / 1_000_000 }

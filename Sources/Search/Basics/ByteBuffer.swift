@@ -81,7 +81,8 @@ extension Bytes {
         while byte >= 0x80 {
             byte = self[offset]
             number |= Number(truncatingIfNeeded: byte & 0x7F) &<< shift
-            (offset, shift) = (offset &+ 1, shift &+ 7)
+            offset &+= 1
+            shift &+= 7
         }
         return number
     }

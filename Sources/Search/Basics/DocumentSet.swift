@@ -73,7 +73,8 @@ struct DocumentSet {
                 defer { if word != 0 { total &+= word.nonzeroBitCount } }
                 return UInt32(truncatingIfNeeded: total)
             }
-            (words, count) = (set.words, total)
+            words = set.words
+            count = total
         }
 
         subscript(document: Int) -> Int {

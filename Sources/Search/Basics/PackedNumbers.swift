@@ -11,16 +11,19 @@ struct PackedNumbers {
 
         @inline(__always)
         init(_ bytes: Bytes, at offset: inout Int) {
-            (least, bitCount) = (bytes.varint(at: &offset), Int(bytes[offset]))
+            least = bytes.varint(at: &offset)
+            bitCount = Int(bytes[offset])
             offset &+= 1
         }
 
         init(of numbers: Span<UInt32>) {
             var (least, greatest) = (numbers[0], numbers[0])
             for place in numbers.indices {
-                (least, greatest) = (min(least, numbers[place]), max(greatest, numbers[place]))
+                least = min(least, numbers[place])
+                greatest = max(greatest, numbers[place])
             }
-            (self.least, bitCount) = (Int(least), 32 - (greatest - least).leadingZeroBitCount)
+            self.least = Int(least)
+            bitCount = 32 - (greatest - least).leadingZeroBitCount
         }
 
         func write(to buffer: ByteBuffer) {
@@ -32,10 +35,12 @@ struct PackedNumbers {
             guard bitCount > 0 else { return }
             var (bits, count) = (0, 0)
             for place in numbers.indices {
-                (bits, count) = (bits | (Int(numbers[place]) &- least) &<< count, count &+ bitCount)
+                bits = bits | (Int(numbers[place]) &- least) &<< count
+                count &+= bitCount
                 while count >= 8 {
                     buffer.append(byte: UInt8(truncatingIfNeeded: bits))
-                    (bits, count) = (bits >> 8, count &- 8)
+                    bits >>= 8
+                    count &-= 8
                 }
             }
             if count > 0 { buffer.append(byte: UInt8(truncatingIfNeeded: bits)) }
@@ -51,7 +56,8 @@ struct PackedNumbers {
     /// Moves `offset` past the numbers.
     @inline(__always)
     init(_ head: Head, count: Int, in bytes: Bytes, at offset: inout Int) {
-        (self.head, self.bytes) = (head, bytes[offset..<bytes.count])
+        self.head = head
+        self.bytes = bytes[offset..<bytes.count]
         offset &+= (count &* head.bitCount &+ 7) >> 3
     }
 

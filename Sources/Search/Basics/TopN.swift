@@ -8,7 +8,8 @@ struct TopN<Element> {
     private(set) var bound: Element?
 
     init(limit: Int, by precedes: @escaping (Element, Element) -> Bool) {
-        (self.limit, self.precedes) = (limit, precedes)
+        self.limit = limit
+        self.precedes = precedes
     }
 
     /// The number of stored elements, which is at most twice the limit.

@@ -94,7 +94,8 @@ final class Catalog: Sendable {
                     return definition == present[name] ? definition : try Schema(definition).definition
                 }
             } catch {
-                (definitions[name], problems[name]) = (nil, "\(error)")
+                definitions[name] = nil
+                problems[name] = "\(error)"
             }
         }
         // All definitions were checked.

@@ -113,7 +113,8 @@ struct Columns {
 
     init(fieldCount: Int) {
         numbers = Array(repeating: NumberColumn(), count: fieldCount)
-        (longitudes, texts) = (numbers, Array(repeating: TextColumn(), count: fieldCount))
+        longitudes = numbers
+        texts = Array(repeating: TextColumn(), count: fieldCount)
     }
 
     var usedBytes: Int {

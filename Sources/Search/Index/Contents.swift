@@ -28,7 +28,8 @@ final class Contents: @unchecked Sendable {
     private var merging: [Portion] = []
 
     init(_ schema: Schema, hasSlots: Bool) {
-        (self.schema, builder) = (schema, SegmentBuilder(schema))
+        self.schema = schema
+        builder = SegmentBuilder(schema)
         slotCounts = hasSlots ? Array(repeating: 0, count: slotCount) : []
         for (number, field) in schema.fields.enumerated() { vectors[number] = field.vector.map(VectorStore.init) }
     }
@@ -37,7 +38,8 @@ final class Contents: @unchecked Sendable {
     var usedBytes: (all: Int, live: Int) {
         var (all, live) = (0, 0)
         func add(_ byteCount: Int, _ count: Int, of total: Int) {
-            (all, live) = (all + byteCount, live + Int(Double(byteCount) * Double(count) / Double(max(1, total))))
+            all += byteCount
+            live += Int(Double(byteCount) * Double(count) / Double(max(1, total)))
         }
         for portion in portions { add(portion.segment.usedBytes, portion.count, of: portion.segment.count) }
         for store in vectors.values { add(store.usedBytes, store.count, of: store.storedCount) }
@@ -131,7 +133,8 @@ final class Contents: @unchecked Sendable {
         portions.append(builder.finish())
         var (start, count, byteCount) = (portions.count, 0, 0)
         while start > 0, case let segment = portions[start - 1].segment, segment !== merging.last?.segment {
-            (count, byteCount) = (count + segment.count, byteCount + segment.usedBytes)
+            count += segment.count
+            byteCount += segment.usedBytes
             guard count <= Self.quickMerge.count, byteCount <= Self.quickMerge.byteCount else { break }
             start -= 1
         }

@@ -25,7 +25,8 @@ final class Index: @unchecked Sendable {
     private let memory: MemoryBudget
     private var contents: Contents
     private var reported = (all: 0, live: 0)
-    private var (writeCount, restartCount) = (0, 0)
+    private var writeCount = 0
+    private var restartCount = 0
     /// Nil when all keys are indexed.
     private var scan: Scan?
     private var figures = Figures()
@@ -39,8 +40,11 @@ final class Index: @unchecked Sendable {
 
     /// - Parameter scans: whether keys may exist already.
     init(_ schema: Schema, hasSlots: Bool, scans: Bool, _ memory: MemoryBudget) {
-        (self.schema, self.hasSlots, self.memory) = (schema, hasSlots, memory)
-        (contents, scan) = (Contents(schema, hasSlots: hasSlots), scans ? Scan() : nil)
+        self.schema = schema
+        self.hasSlots = hasSlots
+        self.memory = memory
+        contents = Contents(schema, hasSlots: hasSlots)
+        scan = scans ? Scan() : nil
     }
 
     deinit { memory.indexesDidGrow(by: -reported.all, live: -reported.live) }
@@ -71,7 +75,8 @@ final class Index: @unchecked Sendable {
 
     private func store(_ parsed: ParsedDocument?, key: Key, expiry: Int64?) {
         if let reason = parsed?.failure {
-            (figures.failureCount, figures.lastFailure) = (figures.failureCount + 1, (key.bytes.array, reason))
+            figures.failureCount += 1
+            figures.lastFailure = (key.bytes.array, reason)
         }
         if parsed?.fieldExpiry != nil || !fieldExpiries.isEmpty {
             fieldExpiries[key.bytes.array] = parsed?.fieldExpiry
@@ -79,7 +84,8 @@ final class Index: @unchecked Sendable {
         }
         let isValid = parsed?.isWanted == true && parsed?.failure == nil
         contents.set(key.bytes, slot: key.slot, expiry: expiry, to: isValid ? parsed : nil)
-        (idleTickCount, writeCount) = (0, writeCount + 1)
+        idleTickCount = 0
+        writeCount += 1
         if !isValid || writeCount % 16 == 0 { reportMemory() }
     }
 
@@ -94,8 +100,11 @@ final class Index: @unchecked Sendable {
     func beginAgain() {
         lock.withLock { _ in
             if scan?.hasBegun == false { return }
-            (contents, scan) = (Contents(schema, hasSlots: hasSlots), Scan())
-            (fieldExpiries, linkingFields, restartCount) = ([:], [], restartCount + 1)
+            contents = Contents(schema, hasSlots: hasSlots)
+            scan = Scan()
+            fieldExpiries = [:]
+            linkingFields = []
+            restartCount += 1
             reportMemory()
         }
     }

@@ -23,8 +23,12 @@ struct IndexSnapshot {
         figures: Index.Figures,
         progress: Double?
     ) {
-        (self.schema, self.portions, self.vectors) = (schema, portions, vectors)
-        (self.occupiedSlots, self.figures, self.progress) = (occupiedSlots, figures, progress)
+        self.schema = schema
+        self.portions = portions
+        self.vectors = vectors
+        self.occupiedSlots = occupiedSlots
+        self.figures = figures
+        self.progress = progress
     }
 
     var count: Int { portions.reduce(0) { $0 + $1.count } }
@@ -99,5 +103,8 @@ struct Address: Hashable {
     let portion: Int
     let document: Int
 
-    init(_ portion: Int, _ document: Int) { (self.portion, self.document) = (portion, document) }
+    init(_ portion: Int, _ document: Int) {
+        self.portion = portion
+        self.document = document
+    }
 }

@@ -85,7 +85,9 @@ struct ParsedDocument {
     private mutating func add(_ text: Bytes, to field: Int, _ kind: Field.Kind) -> Bool {
         let item: Item?
         switch kind {
-        case .text, .tag: (item, byteCount) = (.text(text.array), byteCount + text.count + 1)
+        case .text, .tag:
+            item = .text(text.array)
+            byteCount += text.count + 1
         case .numeric: item = parseDouble(text).map(Item.number)
         case .geo: item = GeoPosition(text.array).map(Item.place)
         case .vector(let settings): item = settings.vector(of: text).map { .record(settings.measure.record(of: $0)) }

@@ -6,13 +6,17 @@ final class PostingWriter {
     let lists = StringTable()
     /// The distinct field masks, each with 16 bytes.
     let masks = ByteBuffer()
-    private(set) var (postingCount, positionByteCount) = (0, 0)
+    private(set) var postingCount = 0
+    private(set) var positionByteCount = 0
     private var codes: [FieldMask: UInt32] = [:]
     private var lastCode: (fields: FieldMask, code: UInt32)?
-    private let (skips, blocks, positions) = (ByteBuffer(), ByteBuffer(), ByteBuffer())
+    private let skips = ByteBuffer()
+    private let blocks = ByteBuffer()
+    private let positions = ByteBuffer()
     /// The five columns of the open block, one after the other.
     private var numbers = [UInt32](repeating: 0, count: 5 * PostingList.blockLength)
-    private var (count, openCount) = (0, 0)
+    private var count = 0
+    private var openCount = 0
 
     var isEmpty: Bool { count == 0 }
 
@@ -27,7 +31,8 @@ final class PostingWriter {
         numbers[place + 2 * step] = encoded.isEmpty ? 0 : UInt32(length)
         numbers[place + 3 * step] = code
         numbers[place + 4 * step] = UInt32(positions.count)
-        (count, openCount) = (count + 1, place + 1)
+        count += 1
+        openCount = place + 1
     }
 
     /// Ends the list, and begins the next one.
@@ -71,7 +76,8 @@ final class PostingWriter {
         for column in heads.indices {
             heads[column].pack(all.extracting(column * length..<column * length + count), into: blocks)
         }
-        (postingCount, positionByteCount) = (postingCount + count, positionByteCount + positions.count)
+        postingCount += count
+        positionByteCount += positions.count
         blocks.take(positions)
         openCount = 0
     }

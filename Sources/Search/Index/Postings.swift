@@ -37,7 +37,8 @@ struct BlockMax {
     var sparseness = UInt32.max
 
     mutating func include(_ other: BlockMax) {
-        (frequency, sparseness) = (max(frequency, other.frequency), min(sparseness, other.sparseness))
+        frequency = max(frequency, other.frequency)
+        sparseness = min(sparseness, other.sparseness)
     }
 }
 
@@ -57,9 +58,14 @@ struct PostingList {
                 PackedNumbers(head, count: count, in: bytes, at: &offset)
             }
             let heads = (head(), head(), head(), head(), head())
-            (documents, frequencies, lengths) = (numbers(heads.0), numbers(heads.1), numbers(heads.2))
-            (codes, ends) = (numbers(heads.3), numbers(heads.4))
-            (self.count, self.masks, positions) = (count, masks, bytes[offset..<bytes.count])
+            documents = numbers(heads.0)
+            frequencies = numbers(heads.1)
+            lengths = numbers(heads.2)
+            codes = numbers(heads.3)
+            ends = numbers(heads.4)
+            self.count = count
+            self.masks = masks
+            positions = bytes[offset..<bytes.count]
         }
 
         @inline(__always)
@@ -92,7 +98,9 @@ struct PostingList {
         var offset = 0
         count = bytes.varint(at: &offset)
         let start = offset + (count > Self.blockLength ? ((count - 1) / Self.blockLength + 1) * Self.skipByteCount : 0)
-        (skips, blocks, self.masks) = (bytes[offset..<start], bytes[start..<bytes.count], masks)
+        skips = bytes[offset..<start]
+        blocks = bytes[start..<bytes.count]
+        self.masks = masks
     }
 
     var blockIndices: Range<Int> { 0..<max(1, skips.count / Self.skipByteCount) }
@@ -136,13 +144,16 @@ struct PostingList {
         let list: PostingList
         let fields: FieldMask
         private var block: Block
-        private var (index, place) = (0, 0)
+        private var index = 0
+        private var place = 0
         /// The documents that belong into the block.
         private var covered: Range<Int>
         private var lastDocument = 0
 
         init(_ list: PostingList, in fields: FieldMask) {
-            (self.list, self.fields, block) = (list, fields, list.block(0))
+            self.list = list
+            self.fields = fields
+            block = list.block(0)
             covered = 0..<(list.skips.isEmpty ? .max : Int(list.skip(0, 0)) + 1)
         }
 
@@ -172,7 +183,8 @@ struct PostingList {
             let (list, last) = (list, list.blockIndices.upperBound - 1)
             let isNext = document >= covered.upperBound && document <= list.skip(index + 1, 0)
             index = isNext ? index + 1 : (0..<last).partitioningIndex { list.skip($0, 0) >= document }
-            (block, place) = (list.block(index), 0)
+            block = list.block(index)
+            place = 0
             let end = index == last ? .max : Int(list.skip(index, 0)) + 1
             covered = (index == 0 ? 0 : Int(list.skip(index - 1, 0)) + 1)..<end
         }

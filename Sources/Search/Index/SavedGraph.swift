@@ -25,7 +25,8 @@ struct SavedGraph {
     /// Nil for other data.
     init?(_ bytes: [UInt8]) {
         guard bytes.starts(with: Self.signature), bytes.count >= Self.signature.count + 16 else { return nil }
-        (identity, self.bytes) = (bytes.withBytes { $0.word64(at: Self.signature.count) }, bytes)
+        identity = bytes.withBytes { $0.word64(at: Self.signature.count) }
+        self.bytes = bytes
     }
 
     static func encode(_ graph: VectorGraph, identity: UInt64) -> [UInt8] {

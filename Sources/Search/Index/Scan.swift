@@ -35,7 +35,8 @@ struct Scan {
                 count += 1
                 if entry.isLent { lent.append(entry.key.array) } else { visit(entry, keyspace) }
             }
-            (visitedCount, lentKeys) = (visitedCount + count, lentKeys + lent)
+            visitedCount += count
+            lentKeys += lent
             if cursor == 0 { partition += 1 }
             if count > 0, Clock.monotonicNanoseconds() > deadline { return .unfinished }
         }

@@ -18,13 +18,17 @@ final class Segment: Sendable {
     init(keys: StringIndex, terms: StringTable, _ writer: PostingWriter, columns: consuming Columns, _ schema: Schema) {
         assert(writer.isEmpty && writer.lists.count == terms.count, "each term needs one finished list")
         assert((0..<terms.count).dropFirst().allSatisfy { terms[$0 - 1].precedes(terms[$0]) }, "terms must ascend")
-        (postings, masks) = (writer.lists, writer.masks)
-        (postingCount, positionByteCount) = (writer.postingCount, writer.positionByteCount)
+        postings = writer.lists
+        masks = writer.masks
+        postingCount = writer.postingCount
+        positionByteCount = writer.positionByteCount
         for _ in 0..<PackedNumbers.padding { postings.buffer.append(byte: 0) }
         for table in [keys.strings, terms, postings] { table.fit() }
         columns.finish(schema.fields)
         usedBytes = keys.usedBytes + terms.usedBytes + postings.usedBytes + masks.capacity + columns.usedBytes
-        (self.keys, self.terms, self.columns) = (keys, terms, columns)
+        self.keys = keys
+        self.terms = terms
+        self.columns = columns
         assert(self.columns.facts.count == keys.count, "each document needs a key and its facts")
     }
 
@@ -107,7 +111,9 @@ struct Portion {
     private(set) var totalLength: Int
 
     init(_ segment: Segment) {
-        (self.segment, documents, count) = (segment, DocumentSet(all: segment.count), segment.count)
+        self.segment = segment
+        documents = DocumentSet(all: segment.count)
+        count = segment.count
         totalLength = segment.columns.facts.reduce(0) { $0 + Int($1.length) }
     }
 
@@ -116,7 +122,8 @@ struct Portion {
     mutating func remove(_ document: Int) {
         guard documents.contains(document) else { return }
         documents.remove(document)
-        (count, totalLength) = (count - 1, totalLength - Int(segment.columns.facts[document].length))
+        count -= 1
+        totalLength -= Int(segment.columns.facts[document].length)
         assert(count > 0 ? totalLength >= 0 : totalLength == 0, "the total must be that of the remaining documents")
     }
 

@@ -41,7 +41,10 @@ final class SegmentBuilder {
     private var byteCount = 0
     private var position: UInt32 = 0
 
-    init(_ schema: Schema) { (self.schema, columns) = (schema, Columns(fieldCount: schema.fields.count)) }
+    init(_ schema: Schema) {
+        self.schema = schema
+        columns = Columns(fieldCount: schema.fields.count)
+    }
 
     var count: Int { keys.count }
     /// A larger segment would take more than about a millisecond to finish.
@@ -135,7 +138,8 @@ final class SegmentBuilder {
             let word = tokenizer.term.withBytes(intern)
             if notes[word] == Note.unknown { notes[word] = note(on: tokenizer.term) }
             guard notes[word] != Note.stopWord else { continue }
-            (position, length) = (position &+ 1, length + Int(ofWord))
+            position &+= 1
+            length += Int(ofWord)
             log(word, field: field, position: position, weight: ofWord)
             guard hasStems else { continue }
             let stem = language == schema.definition.language ? notes[word] : stem(of: tokenizer.term, in: language)
@@ -195,9 +199,9 @@ final class SegmentBuilder {
                     next.document == document
                 {
                     if next.position != 0 { positions.append(varint: next.position &- last) }
-                    (frequency, fields, last) = (
-                        frequency + Int(next.weight), fields | masks[Int(next.field)], next.position
-                    )
+                    frequency += Int(next.weight)
+                    fields |= masks[Int(next.field)]
+                    last = next.position
                     index += 1
                 }
                 frequency = hasFrequencies ? min(frequency, Int(Int32.max)) : 1
@@ -215,7 +219,12 @@ final class SegmentBuilder {
         let values = exchange(&columns, with: Columns(fieldCount: schema.fields.count))
         var portion = Portion(Segment(keys: keys, terms: sortedTerms, writer, columns: values, schema))
         for document in removed { portion.remove(document) }
-        (keys, terms, removed, notes, occurrences, byteCount) = (StringIndex(), StringIndex(), [], [], [], 0)
+        keys = StringIndex()
+        terms = StringIndex()
+        removed = []
+        notes = []
+        occurrences = []
+        byteCount = 0
         return portion
     }
 

@@ -33,7 +33,8 @@ struct VectorStore {
         fileprivate mutating func remove(_ label: Int) {
             guard let node = node(of: label), let last = labels.last else { return }
             graph.remove(node)
-            (labels[node], nodes[Int(last)]) = (last, UInt32(node))
+            labels[node] = last
+            nodes[Int(last)] = UInt32(node)
             nodes[label] = .max
             labels.removeLast()
         }
@@ -60,7 +61,10 @@ struct VectorStore {
     private var removed: [Int] = []
     private var freeLabels: [Int] = []
 
-    init(_ settings: VectorSettings) { (self.settings, linked) = (settings, Linked(settings)) }
+    init(_ settings: VectorSettings) {
+        self.settings = settings
+        linked = Linked(settings)
+    }
 
     var usedBytes: Int { linked.usedBytes + owners.usedBytes + waiting.count * settings.measure.recordByteCount }
     /// The number of vectors that belong to documents.
@@ -105,7 +109,8 @@ struct VectorStore {
 
     private mutating func remove(_ label: Int) {
         assert(owners[label] != 0, "a vector was removed twice")
-        (owners[label], waiting[label]) = (0, nil)
+        owners[label] = 0
+        waiting[label] = nil
         removed.append(label)
     }
 

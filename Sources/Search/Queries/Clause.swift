@@ -37,7 +37,9 @@ final class Clause {
     private let budget: Budget
 
     init(_ condition: Condition, _ setting: Setting) throws {
-        (self.condition, segment, budget) = (condition, setting.portion.segment, setting.budget)
+        self.condition = condition
+        segment = setting.portion.segment
+        budget = setting.budget
         estimate = segment.count
         try budget.spend(100)
         switch condition {
@@ -59,7 +61,9 @@ final class Clause {
             estimate = parts[0].estimate
         case .not(let inner): parts = [try Clause(inner, setting)]
         // It excludes nothing, so it comes last in an intersection.
-        case .optional(let inner): (parts, estimate) = ([try Clause(inner, setting)], 1 << 40)
+        case .optional(let inner):
+            parts = [try Clause(inner, setting)]
+            estimate = 1 << 40
         case .everything, .circle, .vectors: break
         }
     }
@@ -254,7 +258,10 @@ extension Proximity {
                     guard places[index] < lists[index].count else { return false }
                 }
                 let position = lists[index][places[index]]
-                if position < least { (first, least) = (index, position) }
+                if position < least {
+                    first = index
+                    least = position
+                }
                 greatest = max(greatest, position)
             }
             if greatest - least <= widest { return true }

@@ -8,12 +8,14 @@ struct Highlighter {
     struct Tags {
         /// Nil for all TEXT fields.
         var fields: [[UInt8]]?
-        var (opening, closing) = (Array<UInt8>("<b>"), Array<UInt8>("</b>"))
+        var opening = Array<UInt8>("<b>")
+        var closing = Array<UInt8>("</b>")
 
         init(_ words: inout OptionReader) throws {
             if words.take("FIELDS") { fields = try words.list(for: "HIGHLIGHT") }
             if words.take("TAGS") {
-                (opening, closing) = (try words.word(for: "HIGHLIGHT"), try words.word(for: "HIGHLIGHT"))
+                opening = try words.word(for: "HIGHLIGHT")
+                closing = try words.word(for: "HIGHLIGHT")
             }
             guard opening.count + closing.count <= 256 else {
                 throw SearchError.badArguments(for: "HIGHLIGHT", "The tags are too long")
@@ -23,7 +25,8 @@ struct Highlighter {
 
     struct Summary {
         var fields: [[UInt8]]?
-        var (fragmentCount, wordCount) = (3, 20)
+        var fragmentCount = 3
+        var wordCount = 20
         var separator = Array<UInt8>("... ")
 
         init(_ words: inout OptionReader) throws {

@@ -22,9 +22,10 @@ struct SearchSettings: Equatable {
     var numbers: [Int] {
         get { [dialect, timeoutMilliseconds, expansionLimit, shortestPrefix] }
         set {
-            (dialect, timeoutMilliseconds, expansionLimit, shortestPrefix) = (
-                newValue[0], newValue[1], newValue[2], newValue[3]
-            )
+            dialect = newValue[0]
+            timeoutMilliseconds = newValue[1]
+            expansionLimit = newValue[2]
+            shortestPrefix = newValue[3]
         }
     }
 }
@@ -41,7 +42,8 @@ struct QueryOptions {
     var scorer = Scorer.bm25
 
     init(_ settings: SearchSettings, _ schema: Schema) {
-        (self.settings, language) = (settings, schema.definition.language)
+        self.settings = settings
+        language = schema.definition.language
     }
 
     /// Reads one option. Returns false if `option` is none of these.

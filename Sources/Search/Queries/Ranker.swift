@@ -29,7 +29,8 @@ struct Ranker {
 
     /// Nil if a score is not the sum of those of a few words.
     init?(_ scoring: Scoring, portion: Int) {
-        (self.scoring, self.portion) = (scoring, portion)
+        self.scoring = scoring
+        self.portion = portion
         guard scoring.isSumOfBM25, addWords(of: scoring.root, weight: 1, group: nil) else { return nil }
     }
 

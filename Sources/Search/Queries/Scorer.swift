@@ -35,12 +35,14 @@ struct Statistics: Equatable {
     var frequencies: [[UInt8]: Int] = [:]
 
     mutating func add(_ other: Statistics) {
-        (documentCount, totalLength) = (documentCount + other.documentCount, totalLength + other.totalLength)
+        documentCount += other.documentCount
+        totalLength += other.totalLength
         frequencies.merge(other.frequencies, uniquingKeysWith: +)
     }
 
     mutating func add(_ root: Clause, of portion: Portion, _ budget: Budget) throws {
-        (documentCount, totalLength) = (documentCount + portion.count, totalLength + portion.totalLength)
+        documentCount += portion.count
+        totalLength += portion.totalLength
         var known: Set<Int> = []
         try root.forEachWord { word in
             guard known.insert(word.term).inserted else { return }

@@ -17,7 +17,9 @@ struct TextCursor {
     /// - Parameter partLimit: the most nodes that the parser may make.
     init(_ text: [UInt8], parameters: [[UInt8]: [UInt8]], partLimit: Int) throws {
         guard text.count <= Self.byteLimit else { throw SearchError("ERR A query or an expression has at most 1 MB") }
-        (self.text, self.parameters, partsLeft) = (text, parameters, partLimit)
+        self.text = text
+        self.parameters = parameters
+        partsLeft = partLimit
     }
 
     var isAtEnd: Bool { offset >= text.count }

@@ -25,7 +25,10 @@ struct TopDocs {
     /// A hit with a greater rank cannot be among the first.
     private(set) var bound = Double.infinity
 
-    init(limit: Int) { (self.limit, heap) = (limit, Heap(capacity: min(limit, 256))) }
+    init(limit: Int) {
+        self.limit = limit
+        heap = Heap(capacity: min(limit, 256))
+    }
 
     var hits: [Selection.Hit] { heap.elements.sorted { $1.precedes($0) }.map(\.hit) }
 

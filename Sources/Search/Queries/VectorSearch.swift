@@ -30,10 +30,13 @@ struct VectorSearch {
         throws
     {
         guard let store = snapshot.vectors[vectorClause.field] else { throw SearchError.otherDefinition }
-        (self.snapshot, self.store, self.vectorClause, self.candidates, self.context) = (
-            snapshot, store, vectorClause, candidates, context
-        )
-        (measure, candidateCount) = (store.settings.measure, candidates.reduce(0) { $0 + $1.count })
+        self.snapshot = snapshot
+        self.store = store
+        self.vectorClause = vectorClause
+        self.candidates = candidates
+        self.context = context
+        measure = store.settings.measure
+        candidateCount = candidates.reduce(0) { $0 + $1.count }
     }
 
     /// A document with several vectors has the distance of the nearest. The results have no order.

@@ -51,7 +51,9 @@ struct AggregateRequest: IndexRequest {
             subquery.cut = plan.sources[keys[0].column]?.order(isAscending: keys[0].isAscending).map { ($0, limit) }
         }
         plan.subqueries = [subquery]
-        (self.plan, self.setting, columns) = (plan, setting, builder.shown)
+        self.plan = plan
+        self.setting = setting
+        columns = builder.shown
     }
 
     private static func cursorOptions(_ words: inout OptionReader) throws -> (count: Int, idleMilliseconds: Int) {

@@ -56,7 +56,8 @@ struct HybridRequest: IndexRequest {
         fusion.normalizesText = options.scorer == .normalizedBM25
         plan.sources[Fusion.Column.textScore] = .score
         plan.sources[Fusion.Column.vectorScore] = .distance(vectorClause: subqueries[1].query.vectorClauses.count - 1)
-        (plan.subqueries, plan.merge) = (subqueries, .fusion(fusion))
+        plan.subqueries = subqueries
+        plan.merge = .fusion(fusion)
         self.plan = plan
     }
 
@@ -151,7 +152,8 @@ struct HybridRequest: IndexRequest {
         if case .nearest(let count) = vectorClause.reach {
             fusion.vectorCount = count
         } else {
-            (query.root, fusion.vectorCount) = (.all([query.root, .vectors(vectorClause: 0)], nil), fusion.window)
+            query.root = .all([query.root, .vectors(vectorClause: 0)], nil)
+            fusion.vectorCount = fusion.window
         }
         return Subquery(query: query, options: options, cut: (.distance(vectorClause: 0), fusion.window))
     }

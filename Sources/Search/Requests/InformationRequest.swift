@@ -52,7 +52,8 @@ struct InformationRequest: IndexRequest {
             }
         }
         var part = ShardResult()
-        (part.total, part.lists) = (snapshot.count, context.isSupplement ? [] : [[Row(key: [], values: values)]])
+        part.total = snapshot.count
+        part.lists = context.isSupplement ? [] : [[Row(key: [], values: values)]]
         return part
     }
 

@@ -21,7 +21,8 @@ struct ProfileRequest: IndexRequest {
         // The profile has no details that LIMITED would leave out.
         _ = words.take("LIMITED")
         guard words.take("QUERY") else { throw SearchError("The QUERY keyword is expected") }
-        (inner, schema) = (try type.init(&words, setting), setting.schema)
+        inner = try type.init(&words, setting)
+        schema = setting.schema
     }
 
     var plan: QueryPlan? { inner.plan }

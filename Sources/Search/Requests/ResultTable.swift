@@ -9,7 +9,9 @@ struct ResultTable {
 
     /// Announces the work of writing the rows.
     init(_ rows: [Row], columns: [(name: [UInt8], column: Int)], total: Int, _ budget: Budget) throws {
-        (self.rows, self.columns, self.total) = (rows[...], columns, total)
+        self.rows = rows[...]
+        self.columns = columns
+        self.total = total
         try budget.spend(byteCount / 8)
     }
 
@@ -18,7 +20,8 @@ struct ResultTable {
     /// Removes the first rows, and returns them.
     mutating func take(_ count: Int) -> ResultTable {
         var first = self
-        (first.rows, rows) = (rows.prefix(count), rows.dropFirst(count))
+        first.rows = rows.prefix(count)
+        rows = rows.dropFirst(count)
         return first
     }
 

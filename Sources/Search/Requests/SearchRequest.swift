@@ -7,11 +7,15 @@ internal import ApusScatterGather
 struct SearchRequest: IndexRequest {
     private struct Options {
         var query: QueryOptions
-        var (offset, count) = (0, 10)
+        var offset = 0
+        var count = 10
         var order: (name: [UInt8], isAscending: Bool)?
         /// Nil for all fields.
         var returned: [(property: [UInt8], name: [UInt8])]?
-        var (hasContent, showsScores, showsPayloads, showsSortKeys) = (true, false, false, false)
+        var hasContent = true
+        var showsScores = false
+        var showsPayloads = false
+        var showsSortKeys = false
         var keys: [[UInt8]]?
         var payload: [UInt8]?
         var filters: [Condition] = []
@@ -21,7 +25,9 @@ struct SearchRequest: IndexRequest {
     }
 
     private enum Column {
-        static let (score, payload, order) = (0, 1, 2)
+        static let score = 0
+        static let payload = 1
+        static let order = 2
         /// The distances of the probes follow, and then the returned fields.
         static let firstDistance = 3
     }
@@ -130,7 +136,8 @@ struct SearchRequest: IndexRequest {
             }
             let source =
                 try vectorClause.map(Source.distance) ?? schema.source(of: name, dialect: 1, prefersIndex: true)
-            (plan.sources[Column.order], key) = (source, .init(column: Column.order, isAscending: isAscending))
+            plan.sources[Column.order] = source
+            key = .init(column: Column.order, isAscending: isAscending)
             order = source.order(isAscending: isAscending)
         } else if let (vectorClause, _) = query.nearest, !query.root.hasWords {
             key = .init(column: Column.firstDistance + vectorClause, isAscending: true)

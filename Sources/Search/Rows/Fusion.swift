@@ -12,7 +12,9 @@ struct Fusion {
 
     /// The columns of its rows.
     enum Column {
-        static let (textScore, vectorScore, combined) = (0, 1, 2)
+        static let textScore = 0
+        static let vectorScore = 1
+        static let combined = 2
         static let count = 3
     }
 
@@ -42,9 +44,9 @@ struct Fusion {
             let place = places[row.key] ?? rows.count
             if place == rows.count {
                 rows.append(row)
-                (places[row.key], rows[place][Column.textScore], rows[place][Column.vectorScore]) = (
-                    place, .missing, .missing
-                )
+                places[row.key] = place
+                rows[place][Column.textScore] = .missing
+                rows[place][Column.vectorScore] = .missing
             }
             let share =
                 switch method {

@@ -114,7 +114,8 @@ struct StepMemory {
     )
     private static let byteLimit = 1 << 30
 
-    private var (rowCount, byteCount) = (0, 0)
+    private var rowCount = 0
+    private var byteCount = 0
 
     mutating func takeRow(byteCount: Int) throws {
         rowCount += 1

@@ -17,7 +17,9 @@ struct PipelineBuilder {
 
     /// - Parameter columnCount: the columns that the caller fills.
     init(_ schema: Schema, _ options: QueryOptions, columnCount: Int = 0) {
-        (self.schema, self.options, self.columnCount) = (schema, options, columnCount)
+        self.schema = schema
+        self.options = options
+        self.columnCount = columnCount
     }
 
     /// Returns the arguments of the step whose keyword was read, without looking at them. The parameters and the dialect
@@ -162,7 +164,10 @@ struct PipelineBuilder {
             names.append(words.take("AS") ? try words.word(for: "AS") : generated.lowered)
         }
         plan.steps.append(.group(Grouping(columns: grouped, reducers: reducers)))
-        (columns, shown, columnCount, isGrouped) = ([:], [], 0, true)
+        columns = [:]
+        shown = []
+        columnCount = 0
+        isGrouped = true
         for name in names { try add(name) }
     }
 }

@@ -185,7 +185,8 @@ struct QueryPlan {
             guard case .group(let grouping) = preparedStep else { break }
             var groups = Groups(grouping)
             for row in rows { try groups.merge(row, budget) }
-            (rows, rest) = (groups.rows, rest.dropFirst())
+            rows = groups.rows
+            rest = rest.dropFirst()
         case .nearest(let count, let column):
             try PipelineStep.sort([.init(column: column, isAscending: true)], limit: count).run(on: &rows, budget)
             total = rows.count

@@ -123,8 +123,10 @@ struct Reducer {
 }
 
 struct Moments {
-    private(set) var (count, sum) = (0.0, 0.0)
-    private(set) var (minimum, maximum) = (Double.infinity, -Double.infinity)
+    private(set) var count = 0.0
+    private(set) var sum = 0.0
+    private(set) var minimum = Double.infinity
+    private(set) var maximum = -Double.infinity
     /// The first number, and the sum of the squared distances from it. Plain squares would lose the digits of large numbers.
     private var (origin, squares) = (0.0, 0.0)
 
@@ -133,9 +135,12 @@ struct Moments {
 
     init(packed: Value) {
         func number(_ index: Int) -> Double { packed[index].number ?? 0 }
-        (count, sum, minimum, maximum, origin, squares) = (
-            number(0), number(1), number(2), number(3), number(4), number(5)
-        )
+        count = number(0)
+        sum = number(1)
+        minimum = number(2)
+        maximum = number(3)
+        origin = number(4)
+        squares = number(5)
     }
 
     var packed: Value { .list([count, sum, minimum, maximum, origin, squares].map(Value.number)) }
@@ -149,8 +154,11 @@ struct Moments {
     @inline(__always)
     mutating func add(_ number: Double) {
         if count == 0 { origin = number }
-        (count, sum, squares) = (count + 1, sum + number, squares + (number - origin) * (number - origin))
-        (minimum, maximum) = (min(minimum, number), max(maximum, number))
+        count += 1
+        sum += number
+        squares += (number - origin) * (number - origin)
+        minimum = min(minimum, number)
+        maximum = max(maximum, number)
     }
 
     mutating func add(_ other: Moments) {
@@ -158,7 +166,9 @@ struct Moments {
         if count == 0 { origin = other.origin }
         let shift = other.origin - origin
         squares += other.squares + 2 * shift * (other.sum - other.count * other.origin) + other.count * shift * shift
-        (count, sum) = (count + other.count, sum + other.sum)
-        (minimum, maximum) = (min(minimum, other.minimum), max(maximum, other.maximum))
+        count += other.count
+        sum += other.sum
+        minimum = min(minimum, other.minimum)
+        maximum = max(maximum, other.maximum)
     }
 }

@@ -17,7 +17,8 @@ final class Cursors: Sendable {
     }
 
     static let greatestIdleMilliseconds = 300_000
-    private static let (countLimit, byteLimit) = (1024, 1 << 30)
+    private static let countLimit = 1024
+    private static let byteLimit = 1 << 30
 
     private let cursors = Mutex<[Int: Cursor]>([:])
 

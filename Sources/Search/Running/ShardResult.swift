@@ -54,8 +54,11 @@ struct ShardResult {
 
     init(packed bytes: Bytes) throws {
         let value = try Value(packed: bytes)
-        (total, greatestScore, statistics) = (value[0].integer, value[1].number ?? 0, Statistics(packed: value[2]))
-        (microseconds, packedLists) = (value[3].integer, value[4].string)
+        total = value[0].integer
+        greatestScore = value[1].number ?? 0
+        statistics = Statistics(packed: value[2])
+        microseconds = value[3].integer
+        packedLists = value[4].string
     }
 
     func unpackingRows(_ budget: Budget) throws -> ShardResult {

@@ -20,8 +20,14 @@ extension Definition {
     private enum Flag {
         /// These bits are set for the options that were not given.
         static let inverted = 0x53
-        static let (stopWords, synonyms, temporary, skipsScan) = (8, 0x100, 0x200, 0x1000)
-        static let (hasAlias, hasVector, hasSuffixTrie, hasNonEmpty) = (0x4000, 0x8000, 0x1_0000, 0x8_0000)
+        static let stopWords = 8
+        static let synonyms = 0x100
+        static let temporary = 0x200
+        static let skipsScan = 0x1000
+        static let hasAlias = 0x4000
+        static let hasVector = 0x8000
+        static let hasSuffixTrie = 0x1_0000
+        static let hasNonEmpty = 0x8_0000
     }
 
     static func moduleData(of definitions: [Definition]) -> ModuleData {
@@ -172,7 +178,8 @@ extension Definition {
             guard (23...27).contains(version) else {
                 throw SearchError("the indexes have version \(version), and this server reads 23 to 27")
             }
-            (decoder, self.version) = (RDBDecoder(fields, version: .redis7), version)
+            decoder = RDBDecoder(fields, version: .redis7)
+            self.version = version
         }
 
         mutating func number(in range: ClosedRange<Int> = 0...Int(Int32.max)) throws -> Int {
@@ -248,7 +255,8 @@ extension Definition {
                 try skip(version >= 27 ? 1 : 0)
             default:
                 try skip(5)
-                (_, lacking) = (try double(), "SVS-VAMANA")
+                _ = try double()
+                lacking = "SVS-VAMANA"
             }
             return VectorSettings(element: element, dimension: dimension, metric: metric, graph: graph)
         }
@@ -264,8 +272,10 @@ extension Definition {
         if fields.count(where: \.isText) > 32 { options.insert(.manyTextFields) }
         isJSON = try reader.text().isWord("JSON")
         prefixes = try reader.list { try $0.text() }
-        (filter, languageField) = (try reader.optionalText(), try reader.optionalText())
-        (scoreField, payloadField) = (try reader.optionalText(), try reader.optionalText())
+        filter = try reader.optionalText()
+        languageField = try reader.optionalText()
+        scoreField = try reader.optionalText()
+        payloadField = try reader.optionalText()
         score = try reader.double()
         guard let known = Language(number: try reader.number()) else { throw SearchError.malformedIndex }
         language = known

@@ -45,7 +45,8 @@ struct Definition: Equatable {
     /// Whether both make the same index of the same keys.
     func indexesLike(_ other: Definition) -> Bool {
         var other = other
-        (other.synonyms, other.aliases) = (synonyms, aliases)
+        other.synonyms = synonyms
+        other.aliases = aliases
         return self == other
     }
 

@@ -45,7 +45,9 @@ final class Schema: Sendable {
             masks.append(field.isText && !field.options.contains(.noIndex) ? exchange(&next, with: next << 1) : 0)
         }
         func property(_ identifier: [UInt8]) throws -> Property { try Property(identifier, isJSON: isJSON) }
-        (self.definition, self.numbersByName, self.masks) = (definition, numbersByName, masks)
+        self.definition = definition
+        self.numbersByName = numbersByName
+        self.masks = masks
         fingerprint = encoded.withBytes(CRC64.checksum)
         properties = try fields.map { try property($0.identifier) }
         languageProperty = try definition.languageField.map(property)

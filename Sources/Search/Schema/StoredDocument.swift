@@ -44,7 +44,8 @@ struct StoredDocument {
         } else {
             return nil
         }
-        (key, now) = (entry.key, keyspace.now)
+        key = entry.key
+        now = keyspace.now
     }
 
     /// Returns the field of a hash, unless it has expired.

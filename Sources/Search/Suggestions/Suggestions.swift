@@ -16,9 +16,10 @@ struct Suggestions {
 
         init(_ text: [UInt8], score: Float = 0, payload: [UInt8] = []) {
             let lowered = text.lowered
-            (self.text, self.lowered, self.score, self.payload) = (
-                text, lowered == text ? text : lowered, score, payload
-            )
+            self.text = text
+            self.lowered = lowered == text ? text : lowered
+            self.score = score
+            self.payload = payload
         }
 
         fileprivate var usedBytes: Int {
@@ -58,7 +59,8 @@ struct Suggestions {
         let (chunk, index, _) = place(of: suggestion)
         if chunks.isEmpty { chunks = [[]] }
         chunks[chunk].insert(suggestion, at: index)
-        (count, usedBytes) = (count + 1, usedBytes + suggestion.usedBytes)
+        count += 1
+        usedBytes += suggestion.usedBytes
         guard chunks[chunk].count > Self.longestChunk else { return }
         let half = Self.longestChunk / 2
         chunks.replaceSubrange(chunk...chunk, with: [Array(chunks[chunk][..<half]), Array(chunks[chunk][half...])])
@@ -66,7 +68,8 @@ struct Suggestions {
 
     mutating func remove(_ text: [UInt8]) {
         guard case (let chunk, let index, true) = place(of: Suggestion(text)) else { return }
-        (count, usedBytes) = (count - 1, usedBytes - chunks[chunk].remove(at: index).usedBytes)
+        count -= 1
+        usedBytes -= chunks[chunk].remove(at: index).usedBytes
         if chunks[chunk].isEmpty { chunks.remove(at: chunk) }
     }
 

@@ -21,10 +21,12 @@ struct Pattern {
     /// The pattern as a client would write it.
     let shown: String
 
-    private static let (one, many) = (UInt32.max, UInt32.max - 1)
+    private static let one = UInt32.max
+    private static let many = UInt32.max - 1
 
     init(_ head: [UInt8], _ word: [UInt8], isOpenBefore: Bool, isOpenAfter: Bool) {
-        (prefix, headCount) = (isOpenBefore ? head : head + word, head.count)
+        prefix = isOpenBefore ? head : head + word
+        headCount = head.count
         test = !isOpenBefore ? .any : isOpenAfter ? .infix(word) : .suffix(word)
         shown = (isOpenBefore ? "*" : "") + word.shown + (isOpenAfter ? "*" : "")
     }
@@ -41,11 +43,15 @@ struct Pattern {
             }
         }
         prefix = codes.prefix { $0 < Self.many }.reduce(into: head) { $0.append(character: $1) }
-        (headCount, test, shown) = (head.count, .wildcard(codes), "w'\(wildcard.shown)'")
+        headCount = head.count
+        test = .wildcard(codes)
+        shown = "w'\(wildcard.shown)'"
     }
 
     init(_ head: [UInt8], near word: [UInt8], distance: Int) {
-        (prefix, headCount, test) = (head, head.count, .near(word.withBytes(\.characters), distance: distance))
+        prefix = head
+        headCount = head.count
+        test = .near(word.withBytes(\.characters), distance: distance)
         shown = "FUZZY{\(word.shown)}"
     }
 
@@ -84,9 +90,11 @@ struct Pattern {
                 place += 1
                 star = (offset, place)
             } else if place < codes.count, codes[place] == one || codes[place] == code {
-                (offset, place) = (offset + byteCount, place + 1)
+                offset += byteCount
+                place += 1
             } else if let last = star {
-                (offset, place) = (last.offset + word.character(at: last.offset).byteCount, last.place)
+                offset = last.offset + word.character(at: last.offset).byteCount
+                place = last.place
                 star = (offset, place)
             } else {
                 return false
@@ -109,11 +117,13 @@ extension Bytes {
             row[0] = least
             for place in codes.indices {
                 let cost = Swift.min(diagonal + (codes[place] == code ? 0 : 1), row[place] + 1, row[place + 1] + 1)
-                (diagonal, least) = (row[place + 1], Swift.min(least, cost))
+                diagonal = row[place + 1]
+                least = Swift.min(least, cost)
                 row[place + 1] = cost
             }
             guard least <= limit else { return (least, ofPrefix) }
-            (offset, ofPrefix) = (offset + byteCount, Swift.min(ofPrefix, row[codes.count]))
+            offset += byteCount
+            ofPrefix = Swift.min(ofPrefix, row[codes.count])
         }
         return (row[codes.count], ofPrefix)
     }

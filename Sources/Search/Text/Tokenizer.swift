@@ -13,7 +13,11 @@ struct Tokenizer {
     init(_ language: Language = .english) { begin(language) }
 
     /// Prepares for another text.
-    mutating func begin(_ language: Language) { (offset, usesPairs, isInPair) = (0, language.usesPairs, false) }
+    mutating func begin(_ language: Language) {
+        offset = 0
+        usesPairs = language.usesPairs
+        isInPair = false
+    }
 
     /// Returns the place of the next word.
     mutating func next(in text: Bytes) -> Range<Int>? {

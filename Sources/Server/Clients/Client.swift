@@ -74,7 +74,8 @@ package final class Client: Session {
         isAuthenticated: Bool
     ) {
         self.transport = transport
-        (isEncrypted, isPlain) = (transport.tls != nil, transport.tls == nil)
+        isEncrypted = transport.tls != nil
+        isPlain = transport.tls == nil
         self.peer = peer
         self.local = local
         self.isUnixSocket = isUnixSocket
@@ -90,8 +91,14 @@ package final class Client: Session {
 
     /// Creates a remote session, which has the addresses of the entry node's client.
     init(id: Int64, worker: Int, _ remote: RemoteSession, _ profile: ClientProfile, now: Int64) {
-        (transport, isEncrypted, isPlain, isUnixSocket) = (Transport(file: -1), false, false, false)
-        (peer, local, role, lastInteraction) = (profile.peer, profile.local, .remote(remote), now)
+        transport = Transport(file: -1)
+        isEncrypted = false
+        isPlain = false
+        isUnixSocket = false
+        peer = profile.peer
+        local = profile.local
+        role = .remote(remote)
+        lastInteraction = now
         super.init(id: id, worker: worker, now: now)
     }
 

@@ -30,7 +30,8 @@ package struct ClientCensus {
     struct Entry {
         fileprivate var isOutdated = false
         fileprivate var (isOrdinary, isBlocked, isSubscriber, isWatching) = (false, false, false, false)
-        fileprivate var (isWaitingRemote, hasBuffers) = (false, false)
+        fileprivate var isWaitingRemote = false
+        fileprivate var hasBuffers = false
         fileprivate var user: [UInt8]?
     }
 

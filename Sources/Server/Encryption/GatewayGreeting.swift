@@ -10,7 +10,9 @@ final class GatewayGreeting: LinkGreeting {
     private let presentSecrets: () -> ClusterSecrets
 
     init(_ hello: LinkHello, secrets: @escaping () -> ClusterSecrets) {
-        (self.hello, self.secrets, presentSecrets) = (hello.encoded, secrets(), secrets)
+        self.hello = hello.encoded
+        self.secrets = secrets()
+        presentSecrets = secrets
         session = self.secrets.offered.isEmpty ? nil : SecretSession(.opener, secrets: self.secrets.offered)
     }
 

@@ -16,7 +16,9 @@ package final class InProcessConnection: Sendable {
     /// Connects to a worker. The connection speaks RESP3, needs no password, and has no idle timeout.
     package init(to node: Node) throws(SystemError) {
         let (near, far) = try Socket.pair()
-        (transport, self.node, worker) = (Transport(file: near), node, node.nextWorker())
+        transport = Transport(file: near)
+        self.node = node
+        worker = node.nextWorker()
         node.core.post(
             .performWithoutKeys { [self] in
                 clientID.store($0.worker.adoptInProcess(Transport(file: far)) ?? -1, ordering: .relaxed)

@@ -244,7 +244,9 @@ private final class TargetConnection {
     private var queuedOffset = 0
 
     init(token: Poller.Token, link: Link, target: TransferTarget) {
-        (self.token, self.link, self.target) = (token, link, target)
+        self.token = token
+        self.link = link
+        self.target = target
     }
 
     var isEncrypted: Bool { link.transport.isEncrypted }

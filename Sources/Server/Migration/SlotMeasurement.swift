@@ -18,7 +18,10 @@ struct SlotMeasurement: Sendable {
     /// The number of scan steps for which a partition stays locked.
     private static let stepCount = 32
 
-    init(of migration: SlotMigration) { (self.migration, slots) = (migration, Array(migration.slots)[...]) }
+    init(of migration: SlotMigration) {
+        self.migration = migration
+        slots = Array(migration.slots)[...]
+    }
 
     /// Calls `report` with the number of bytes, unless the migration ends before. Thread: any.
     func run(on core: Core, then report: @escaping @Sendable (Int) -> Void) {
@@ -46,7 +49,8 @@ struct SlotMeasurement: Sendable {
             position = keyspace.scan(slot: slot, of: database, at: position) { sum += keyspace.memoryUsage(of: $0) }
             guard position == 0 else { continue }
             guard let next = keyspace.usedDatabases.first(where: { $0 > database }) else {
-                (slots, database) = (slots.dropFirst(), 0)
+                slots = slots.dropFirst()
+                database = 0
                 return
             }
             database = next

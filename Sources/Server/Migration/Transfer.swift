@@ -11,7 +11,9 @@ package struct TransferTarget: Hashable, Sendable {
     package let credentials: [[UInt8]]
 
     package init(host: String, port: String, credentials: [[UInt8]]) {
-        (self.host, self.port, self.credentials) = (host, port, credentials)
+        self.host = host
+        self.port = port
+        self.credentials = credentials
     }
 }
 
@@ -23,7 +25,9 @@ package struct KeyCopy: Sendable {
     package let payload: [UInt8]
 
     package init(key: [UInt8], expiry: Int64?, payload: [UInt8]) {
-        (self.key, self.expiry, self.payload) = (key, expiry, payload)
+        self.key = key
+        self.expiry = expiry
+        self.payload = payload
     }
 }
 

@@ -88,7 +88,8 @@ package final class Node: @unchecked Sendable {
     ) throws(StartFailure) {
         self.configuration = ConfigurationStore(configuration)
         (configurationPath, self.log, self.host) = (path, log, host)
-        (runID, makeGatewayTable) = (randomID(), gatewayTable ?? { table })
+        runID = randomID()
+        makeGatewayTable = gatewayTable ?? { table }
         busSecrets = Mutex(ClusterSecrets(configuration))
 
         let pollers = try (0..<configuration.workerCount).map { _ throws(StartFailure) in try Poller.needed() }

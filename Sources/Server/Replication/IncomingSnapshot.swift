@@ -15,9 +15,12 @@ struct IncomingSnapshot {
     private let configuration: Configuration
 
     init(on connection: BlockingLink, _ link: PrimaryLink, _ configuration: Configuration) throws(LinkError) {
-        (download, self.link, self.configuration) = (try SnapshotDownload(on: connection), link, configuration)
+        download = try SnapshotDownload(on: connection)
+        self.link = link
+        self.configuration = configuration
         link.replication.changeStatus(link) {
-            ($0.snapshotByteCount, $0.receivedByteCount) = (download.byteCount ?? -1, 0)
+            $0.snapshotByteCount = download.byteCount ?? -1
+            $0.receivedByteCount = 0
         }
     }
 

@@ -23,7 +23,9 @@ package struct PlannedFailover: Sendable {
     package var step = Step.waitsForReplica
 
     package init(to target: SocketAddress?, deadline: Int64?, isForced: Bool) {
-        (self.target, self.deadline, self.isForced) = (target, deadline, isForced)
+        self.target = target
+        self.deadline = deadline
+        self.isForced = isForced
     }
 }
 

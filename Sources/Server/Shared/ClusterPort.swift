@@ -56,8 +56,12 @@ package struct ClusterRequest: Sendable {
         followUp: FollowUp? = nil,
         body: @escaping @Sendable (any ClusterContext, ReplyBuffer) -> Void
     ) {
-        (self.ticket, self.version, self.holdsWrites) = (ticket, version, holdsWrites)
-        (self.isFromScript, self.followUp, self.body) = (isFromScript, followUp, body)
+        self.ticket = ticket
+        self.version = version
+        self.holdsWrites = holdsWrites
+        self.isFromScript = isFromScript
+        self.followUp = followUp
+        self.body = body
     }
 }
 

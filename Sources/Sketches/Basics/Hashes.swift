@@ -26,7 +26,10 @@ struct Modulus {
     private let divisor: UInt64
     private let reciprocal: UInt64
 
-    init(_ divisor: Int) { (self.divisor, reciprocal) = (UInt64(divisor), .max / UInt64(divisor)) }
+    init(_ divisor: Int) {
+        self.divisor = UInt64(divisor)
+        reciprocal = .max / UInt64(divisor)
+    }
 
     @inline(__always)
     func remainder(of number: UInt64) -> Int {

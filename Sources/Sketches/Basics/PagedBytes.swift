@@ -40,7 +40,8 @@ struct PagedBytes: @unchecked Sendable {
     /// Creates zeros.
     init(count: Int) {
         let pageCount = (count + Self.pageByteCount - 1) >> Self.pageShift
-        (self.count, pages) = (count, Array(repeating: .zeros, count: pageCount))
+        self.count = count
+        pages = Array(repeating: .zeros, count: pageCount)
         unsafe bases = Array(repeating: Page.zeros.base, count: pageCount)
     }
 

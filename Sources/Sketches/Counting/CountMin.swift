@@ -18,7 +18,8 @@ struct CountMin {
 
     init(width: Double, depth: Int, _ check: SizeCheck) throws(CommandError) {
         counters = PagedBytes(count: try check(4 * width * Double(depth)))
-        (self.width, self.depth) = (Int(width), depth)
+        self.width = Int(width)
+        self.depth = depth
     }
 
     private func index(of item: Bytes, in row: Int) -> Int {
@@ -79,9 +80,8 @@ extension CountMin: Sketch {
     }
 
     init(from decoder: inout RDBDecoder) throws(RDBError) {
-        (width, depth) = (
-            try decoder.readModuleNumber(in: 1...Limit.byteCount), try decoder.readModuleNumber(in: Self.depths)
-        )
+        width = try decoder.readModuleNumber(in: 1...Limit.byteCount)
+        depth = try decoder.readModuleNumber(in: Self.depths)
         total = Int64(clamping: try decoder.readModuleNumber())
         counters = try PagedBytes(count: Double(4 * width * depth), from: &decoder)
     }

@@ -36,7 +36,10 @@ struct TopK {
 
     init(length: Int, width: Int, depth: Int, decay: Double, _ check: SizeCheck) throws(CommandError) {
         cells = PagedBytes(count: try check(8 * Double(width) * Double(depth)))
-        (self.width, self.depth, self.decay, heap) = (width, depth, decay, Array(repeating: Leader(), count: length))
+        self.width = width
+        self.depth = depth
+        self.decay = decay
+        heap = Array(repeating: Leader(), count: length)
     }
 
     /// The steps of one item.
@@ -156,16 +159,16 @@ extension TopK: Sketch {
 
     init(from decoder: inout RDBDecoder) throws(RDBError) {
         let length = try decoder.readModuleNumber(in: 1...Int(UInt32.max))
-        (width, depth) = (
-            try decoder.readModuleNumber(in: 1...Limit.byteCount), try decoder.readModuleNumber(in: Self.depths)
-        )
+        width = try decoder.readModuleNumber(in: 1...Limit.byteCount)
+        depth = try decoder.readModuleNumber(in: Self.depths)
         decay = try decoder.readModuleDouble()
         cells = try PagedBytes(count: Double(8 * width * depth), from: &decoder)
         let entries = try decoder.readModuleString().array
         guard decay > 0, decay <= 1, entries.count == length * Self.entryByteCount else {
             throw .brokenCollection(offset: decoder.offset)
         }
-        (heap, generator) = ([], entries.withBytes { $0.word64(at: 8) })
+        heap = []
+        generator = entries.withBytes { $0.word64(at: 8) }
         for start in stride(from: 0, to: entries.count, by: Self.entryByteCount) {
             let (fingerprint, count) = entries.withBytes { ($0.word32(at: start), $0.word32(at: start + 16)) }
             let name = Array(try decoder.readModuleString().array.dropLast())

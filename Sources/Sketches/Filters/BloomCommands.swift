@@ -19,9 +19,9 @@ enum BloomCommands {
 
         init(_ call: Call) {
             let defaults = call.executor.typeDefaults
-            (capacity, errorRate, expansion) = (
-                defaults.bloomCapacity, defaults.bloomErrorRate, defaults.bloomExpansion
-            )
+            capacity = defaults.bloomCapacity
+            errorRate = defaults.bloomErrorRate
+            expansion = defaults.bloomExpansion
         }
 
         func filter(for key: Key, _ call: Call) throws(CommandError) -> BloomFilter {
@@ -207,7 +207,8 @@ enum BloomCommands {
                 while end < arguments.count {
                     let isNew = try filter.add(BloomFilter.hash(of: arguments[end]), call.checkedSize)
                     reply.boolean(isNew)
-                    (end, hasChanged) = (end + 1, hasChanged || isNew)
+                    end += 1
+                    hasChanged = hasChanged || isNew
                 }
             } catch {
                 reply.error(error.message ?? "ERR")

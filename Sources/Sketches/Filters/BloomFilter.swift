@@ -37,7 +37,10 @@ struct BloomFilter {
         var itemCount: Int
 
         init(_ shape: Shape, _ pages: PagedBytes, itemCount: Int = 0) {
-            (self.shape, modulus, self.pages, self.itemCount) = (shape, Modulus(shape.usedBitCount), pages, itemCount)
+            self.shape = shape
+            modulus = Modulus(shape.usedBitCount)
+            self.pages = pages
+            self.itemCount = itemCount
         }
     }
 
@@ -49,7 +52,9 @@ struct BloomFilter {
     }
 
     private enum Option {
-        static let (hasExactSize, hasLongHashes, isFixed) = (1, 4, 8)
+        static let hasExactSize = 1
+        static let hasLongHashes = 4
+        static let isFixed = 8
     }
 
     static let expansions = 1...32_768
@@ -219,7 +224,9 @@ extension BloomFilter: MembershipFilter {
         guard header.count >= Self.headByteCount, case let count = Int(header.word32(at: 8)),
             Self.layerCounts.contains(count), header.count == Self.headByteCount + count * Self.layerByteCount
         else { throw bad }
-        (itemCount, options, growth) = (number(at: 0), Int(header.word32(at: 12)), Int(header.word32(at: 16)))
+        itemCount = number(at: 0)
+        options = Int(header.word32(at: 12))
+        growth = Int(header.word32(at: 16))
         let described = stride(from: Self.headByteCount, to: header.count, by: Self.layerByteCount).map { start in
             let shape = Shape(
                 capacity: number(at: start + 44),

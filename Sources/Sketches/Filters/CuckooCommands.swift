@@ -16,8 +16,10 @@ enum CuckooCommands {
 
         init(_ call: Call) {
             let defaults = call.executor.typeDefaults
-            (capacity, bucketSize) = (defaults.cuckooCapacity, defaults.cuckooBucketSize)
-            (iterationLimit, expansion) = (defaults.cuckooIterationLimit, defaults.cuckooExpansion)
+            capacity = defaults.cuckooCapacity
+            bucketSize = defaults.cuckooBucketSize
+            iterationLimit = defaults.cuckooIterationLimit
+            expansion = defaults.cuckooExpansion
         }
 
         func filter(for key: Key, _ call: Call) throws(CommandError) -> CuckooFilter {

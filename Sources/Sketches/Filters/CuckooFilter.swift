@@ -27,16 +27,17 @@ struct CuckooFilter {
     let bucketSize: Int
     let iterationLimit: Int
     let expansion: Int
-    private(set) var (itemCount, deletionCount) = (0, 0)
+    private(set) var itemCount = 0
+    private(set) var deletionCount = 0
     private var layers: [PagedBytes] = []
     private(set) var usedBytes = 0
 
     init(capacity: Int, bucketSize: Int, iterationLimit: Int, expansion: Int, _ check: SizeCheck) throws(CommandError) {
         func powerOfTwo(_ least: Int) -> Int { least <= 1 ? 1 : 1 << (Int.bitWidth - (least - 1).leadingZeroBitCount) }
-        (bucketCount, self.expansion) = (
-            powerOfTwo(min(capacity / bucketSize, 1 << 61)), expansion == 0 ? 0 : powerOfTwo(expansion)
-        )
-        (self.bucketSize, self.iterationLimit) = (bucketSize, iterationLimit)
+        bucketCount = powerOfTwo(min(capacity / bucketSize, 1 << 61))
+        self.expansion = expansion == 0 ? 0 : powerOfTwo(expansion)
+        self.bucketSize = bucketSize
+        self.iterationLimit = iterationLimit
         append(PagedBytes(count: try check(Double(bucketCount) * Double(bucketSize))))
     }
 
@@ -201,8 +202,12 @@ extension CuckooFilter: MembershipFilter {
         guard header.count == 38 else { throw .text("Invalid header") }
         let long = (0..<4).map { Int(truncatingIfNeeded: header.word64(at: 8 * $0)) }
         let short = (0..<3).map { Int(header.word16(at: 32 + 2 * $0)) }
-        (bucketCount, bucketSize, iterationLimit, expansion) = (long[1], short[0], short[1], short[2])
-        (itemCount, deletionCount) = (long[0], long[2])
+        bucketCount = long[1]
+        bucketSize = short[0]
+        iterationLimit = short[1]
+        expansion = short[2]
+        itemCount = long[0]
+        deletionCount = long[2]
         guard let sizes = sizes(ofLayers: long[3]) else { throw .text("Invalid header") }
         _ = try check(sizes.reduce(0, +))
         for size in sizes { append(PagedBytes(count: Int(size))) }
@@ -220,8 +225,12 @@ extension CuckooFilter: MembershipFilter {
     init(from decoder: inout RDBDecoder) throws(RDBError) {
         var numbers: [Int] = []
         for _ in 0..<7 { numbers.append(try decoder.readModuleNumber(in: Limit.itemCounts)) }
-        (bucketCount, bucketSize, iterationLimit, expansion) = (numbers[1], numbers[4], numbers[5], numbers[6])
-        (itemCount, deletionCount) = (numbers[2], numbers[3])
+        bucketCount = numbers[1]
+        bucketSize = numbers[4]
+        iterationLimit = numbers[5]
+        expansion = numbers[6]
+        itemCount = numbers[2]
+        deletionCount = numbers[3]
         guard let sizes = sizes(ofLayers: numbers[0]) else { throw .brokenCollection(offset: decoder.offset) }
         for size in sizes {
             guard Double(try decoder.readModuleNumber()) * Double(bucketSize) == size else {

@@ -51,7 +51,8 @@ struct TDigest {
             if takesOld { old -= 1 } else { new -= 1 }
         }
         weight += sorted.reduce(0) { $0 + $1.weight }
-        (self.least, self.greatest) = (.minimum(self.least, least), .maximum(self.greatest, greatest))
+        self.least = .minimum(self.least, least)
+        self.greatest = .maximum(self.greatest, greatest)
         if centroids.count >= capacity - 1 { compress() }
     }
 
@@ -143,12 +144,14 @@ extension TDigest: Sketch {
             guard let own = Int(exactly: try decoder.readModuleDouble()), own > 0, own <= Self.greatestWeight - weight,
                 centroids[index].mean.isFinite
             else { throw .brokenCollection(offset: decoder.offset) }
-            (centroids[index].weight, weight) = (own, weight + own)
+            centroids[index].weight = own
+            weight += own
         }
         // Rounding in Redis may have moved a mean past its neighbour.
         centroids.sort { $0.mean < $1.mean }
         if let first = centroids.first, let last = centroids.last {
-            (least, greatest) = (min(low, first.mean), max(high, last.mean))
+            least = min(low, first.mean)
+            greatest = max(high, last.mean)
         }
         guard isOrdered else { throw .brokenCollection(offset: decoder.offset) }
     }

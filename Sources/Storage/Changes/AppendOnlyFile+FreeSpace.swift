@@ -31,9 +31,8 @@ extension AppendOnlyFile {
     private func estimateBase(_ executor: Executor) -> (byteCount: Int, mayShrink: Bool) {
         var (keys, mayShrink) = (0, false)
         executor.withPartitions(storage.core.partitions.all) {
-            (keys, mayShrink) = (
-                executor.call.hold.usedBytes, executor.call.keyspaces.contains(where: \.holdsRemovedData)
-            )
+            keys = executor.call.hold.usedBytes
+            mayShrink = executor.call.keyspaces.contains(where: \.holdsRemovedData)
         }
         let size = status.withLock { $0.size }
         return (size > 0 ? min(size, keys) : keys, mayShrink)

@@ -31,6 +31,9 @@ package struct GroupCommit {
     package mutating func noteWait(isComplete: Bool) {
         guard pausedCount == 0 else { return }
         penalty = isComplete ? max(0, penalty - 1) : penalty + 2
-        if penalty > Self.greatestPenalty { (penalty, pausedCount) = (0, Self.syncsPerPause) }
+        if penalty > Self.greatestPenalty {
+            penalty = 0
+            pausedCount = Self.syncsPerPause
+        }
     }
 }

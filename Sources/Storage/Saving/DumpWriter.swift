@@ -59,7 +59,8 @@ struct DumpHeader: Sendable {
                 volatileCount: keyspaces.reduce(0) { $0 + $1.volatileCount(in: database) }
             )
         }
-        (libraries, records) = (storage.core.scripts.librarySources, storage.core.transactions.records.map(\.encoded))
+        libraries = storage.core.scripts.librarySources
+        records = storage.core.transactions.records.map(\.encoded)
         states = storage.core.featureStates.compactMap { state in state.save().map { (type(of: state), $0) } }
         version = reader.version(configuration, for: DumpContents(call))
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)

@@ -48,7 +48,8 @@ struct Accumulator {
     /// The sums of the distances from `origin`, and of their squares.
     var (offsetSum, squareSum) = (0.0, 0.0)
     private var origin: Double?
-    var (least, greatest) = (Double.greatestFiniteMagnitude, -Double.greatestFiniteMagnitude)
+    var least = Double.greatestFiniteMagnitude
+    var greatest = -Double.greatestFiniteMagnitude
     var first = Sample(time: 0, value: .nan)
     /// Without samples, it is the last one before the bucket.
     var last: Sample?
@@ -59,7 +60,10 @@ struct Accumulator {
     /// - Parameter time: the start of the bucket, or that of a range which begins later.
     /// - Parameter origin: 0 for the sums that files have. Otherwise it is the first value, which is more exact.
     init(start: Int, from time: Int, after last: Sample?, origin: Double? = nil) {
-        (self.start, areaStart, self.last, self.origin) = (start, max(time, start), last, origin)
+        self.start = start
+        areaStart = max(time, start)
+        self.last = last
+        self.origin = origin
     }
 
     @inline(__always)
@@ -67,15 +71,22 @@ struct Accumulator {
         let value = sample.value
         guard !value.isNaN else { return nanCount += 1 }
         if count == 0 {
-            (first, least, greatest, origin) = (sample, value, value, origin ?? value)
+            first = sample
+            least = value
+            greatest = value
+            origin = origin ?? value
             if last == nil { areaStart = sample.time }
             last = last.map { Self.point(at: areaStart, between: $0, sample) }
         }
         if let last { area += Self.area(last, sample) }
         let offset = value - (origin ?? 0)
-        (count, sum, last) = (count + 1, sum + value, sample)
-        (offsetSum, squareSum) = (offsetSum + offset, squareSum + offset * offset)
-        (least, greatest) = (min(least, value), max(greatest, value))
+        count += 1
+        sum += value
+        last = sample
+        offsetSum += offset
+        squareSum += offset * offset
+        least = min(least, value)
+        greatest = max(greatest, value)
     }
 
     func hasValue(of function: AggregateFunction) -> Bool {

@@ -47,7 +47,10 @@ struct Aggregator {
 
     /// - Parameter before: the last number before `times`.
     init(_ aggregation: Aggregation, in times: ClosedRange<Int>, after before: Sample?, rowLimit: Int = .max) {
-        (self.aggregation, self.times, self.before, self.rowLimit) = (aggregation, times, before, rowLimit)
+        self.aggregation = aggregation
+        self.times = times
+        self.before = before
+        self.rowLimit = rowLimit
     }
 
     /// Returns whether it needs further samples.
@@ -70,12 +73,12 @@ struct Aggregator {
                 emptyCount <= Self.emptyLimit
             {
                 closed.append(Accumulator(start: gap, from: gap, after: last))
-                (gap, emptyCount) = (buckets.end(of: gap), emptyCount + 1)
+                gap = buckets.end(of: gap)
+                emptyCount += 1
             }
         }
-        (open, openLastTime) = (
-            Accumulator(start: start, from: times.lowerBound, after: last), buckets.lastTime(of: start)
-        )
+        open = Accumulator(start: start, from: times.lowerBound, after: last)
+        openLastTime = buckets.lastTime(of: start)
     }
 
     @inline(never)

@@ -70,13 +70,18 @@ enum RuleCommands {
         while kept.contains(where: { $0.destination == name }) { name.append(UInt8(ascii: "'")) }
         let buckets = Buckets(duration: aggregation.buckets.duration, alignment: alignment)
         call.change(source, of: from, .series("ts.createrule:src")) { series in
-            if kept.isEmpty { (series.name, series.family) = (from.bytes.array, .random(in: 1 ... .max)) }
-            (series.source, series.rules) = (
-                nil, kept + [Rule(destination: name, function: aggregation.functions[0], buckets: buckets)]
-            )
+            if kept.isEmpty {
+                series.name = from.bytes.array
+                series.family = .random(in: 1 ... .max)
+            }
+            series.source = nil
+            series.rules = kept + [Rule(destination: name, function: aggregation.functions[0], buckets: buckets)]
         }
         call.change(destination, of: to, .series("ts.createrule:dest")) {
-            ($0.name, $0.source, $0.rules, $0.family) = (name, source.value.name, [], source.value.family)
+            $0.name = name
+            $0.source = source.value.name
+            $0.rules = []
+            $0.family = source.value.family
         }
         call.reply.ok()
     }

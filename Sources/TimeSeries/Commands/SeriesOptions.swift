@@ -100,9 +100,8 @@ struct SeriesOptions {
             name: key.bytes.array,
             Samples(chunkByteCount: defaults.seriesChunkByteCount, isCompressed: isCompressed)
         )
-        (series.retention, series.tolerance) = (
-            defaults.seriesRetention, (defaults.seriesIgnoredTime, defaults.seriesIgnoredValue)
-        )
+        series.retention = defaults.seriesRetention
+        series.tolerance = (defaults.seriesIgnoredTime, defaults.seriesIgnoredValue)
         series.policy = DuplicatePolicy.allCases.first { $0.name == defaults.seriesDuplicatePolicy } ?? .block
         apply(to: &series)
         call.propagating("TS.CREATE", key) { words in

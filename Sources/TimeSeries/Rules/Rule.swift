@@ -24,7 +24,8 @@ struct Rule {
         {
             let (time, next) = (max(0, accumulator.start), (sample, buckets.end(of: accumulator.start)))
             change = (time...time, [Sample(time: time, value: accumulator.value(of: function, next: next))])
-            (open, last) = (nil, accumulator.last)
+            open = nil
+            last = accumulator.last
         }
         if counts, open == nil {
             open = Accumulator(start: buckets.start(of: sample.time), from: 0, after: last, origin: 0)
@@ -54,13 +55,12 @@ struct Rule {
         guard sample.value.isFinite, old?.isFinite != false else { return nil }
         var accumulator = open
         let (value, former) = (sample.value, old ?? 0)
-        (accumulator.count, accumulator.sum) = (
-            accumulator.count + (old == nil ? 1 : 0), accumulator.sum + (value - former)
-        )
-        (accumulator.offsetSum, accumulator.squareSum) = (
-            accumulator.offsetSum + (value - former), accumulator.squareSum + (value * value - former * former)
-        )
-        (accumulator.least, accumulator.greatest) = (min(accumulator.least, value), max(accumulator.greatest, value))
+        accumulator.count += old == nil ? 1 : 0
+        accumulator.sum += value - former
+        accumulator.offsetSum += value - former
+        accumulator.squareSum += value * value - former * former
+        accumulator.least = min(accumulator.least, value)
+        accumulator.greatest = max(accumulator.greatest, value)
         switch function {
         case .min where old == open.least && value > former, .max where old == open.greatest && value < former,
             .range where old == open.least && value > former || old == open.greatest && value < former:
@@ -96,7 +96,8 @@ struct Rule {
         var (from, to) = (min(changed.lowerBound, last?.time ?? .max), changed.upperBound)
         let needsNeighbours = function == .weightedAverage
         if needsNeighbours {
-            (from, to) = (samples.number(before: from)?.time ?? from, samples.number(after: to)?.time ?? to)
+            from = samples.number(before: from)?.time ?? from
+            to = samples.number(after: to)?.time ?? to
         }
         let times = max(0, buckets.start(of: from))...buckets.lastTime(of: buckets.start(of: to))
         guard let latest = last.map({ buckets.start(of: $0.time) }) else {

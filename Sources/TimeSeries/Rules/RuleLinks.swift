@@ -25,7 +25,9 @@ struct RuleLinks {
     private let slot: Int
 
     init(of key: Key, _ box: Box<Series>, _ call: Call) throws(CommandError) {
-        (self.call, own, slot) = (call, KeyedSeries(key: key.bytes.array, box: box), key.slot)
+        self.call = call
+        own = KeyedSeries(key: key.bytes.array, box: box)
+        slot = key.slot
         // The first rule of the node may be newer than the command's choice of partitions.
         guard !box.value.hasCompanions || call.isClusterEnabled || call.keyspaces.count == call.partitionCount else {
             throw .text("TRYAGAIN TSDB: a compaction rule was created during the command")

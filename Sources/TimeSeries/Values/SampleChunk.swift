@@ -40,7 +40,9 @@ struct SampleChunk {
     let isCompressed: Bool
 
     init(_ sample: Sample, isCompressed: Bool) {
-        (first, last, self.isCompressed) = (sample, sample, isCompressed)
+        first = sample
+        last = sample
+        self.isCompressed = isCompressed
         former = (sample, 0, 0, Window())
         if !isCompressed { appendPlain(sample) }
     }
@@ -65,7 +67,8 @@ struct SampleChunk {
         } else {
             appendPlain(sample)
         }
-        (last, count) = (sample, count + 1)
+        last = sample
+        count += 1
     }
 
     /// The sample must have the time of the last one.
@@ -156,7 +159,8 @@ struct SampleChunk {
         var (time, bits, step, window) = (first?.time ?? 0, first?.value.bitPattern ?? 0, 0, Window())
         for index in 0..<count {
             if first == nil {
-                (time, bits) = (Int(truncatingIfNeeded: read(64)), read(64))
+                time = Int(truncatingIfNeeded: read(64))
+                bits = read(64)
             } else if index > 0 {
                 let ones = min(6, (~peek()).trailingZeroBitCount)
                 position &+= min(6, ones &+ 1)

@@ -13,7 +13,8 @@ struct Samples {
     let isCompressed: Bool
 
     init(chunkByteCount: Int, isCompressed: Bool) {
-        (self.chunkByteCount, self.isCompressed) = (chunkByteCount, isCompressed)
+        self.chunkByteCount = chunkByteCount
+        self.isCompressed = isCompressed
     }
 
     var last: Sample? { chunks.isEmpty ? nil : chunks[chunks.count - 1].last }

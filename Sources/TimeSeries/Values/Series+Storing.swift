@@ -71,8 +71,12 @@ extension Series: StoredValue {
         var samples = Samples(chunkByteCount: chunkByteCount, isCompressed: options & 1 == 0)
         for _ in 0..<(try decoder.readModuleNumber()) { try Self.readChunk(from: &decoder, into: &samples) }
         self.init(name: name, samples)
-        (self.retention, self.policy, self.source, self.tolerance) = (retention, policy, source, tolerance)
-        (self.rules, family) = (rules, UInt32(options >> 32))
+        self.retention = retention
+        self.policy = policy
+        self.source = source
+        self.tolerance = tolerance
+        self.rules = rules
+        family = UInt32(options >> 32)
         setLabels(labels)
     }
 
@@ -148,25 +152,25 @@ extension Rule {
         accumulator.count = 1
         switch function {
         case .min, .max, .range:
-            (accumulator.greatest, accumulator.least) = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
+            accumulator.greatest = try decoder.readModuleDouble()
+            accumulator.least = try decoder.readModuleDouble()
         case .sum: accumulator.sum = try decoder.readModuleDouble()
         case .count, .countAll: accumulator.count = count(try decoder.readModuleDouble())
         case .countNaN: accumulator.nanCount = count(try decoder.readModuleDouble())
         case .last: accumulator.last = Sample(time: 0, value: try decoder.readModuleDouble())
         case .average:
-            (accumulator.sum, accumulator.count) = (
-                try decoder.readModuleDouble(), count(try decoder.readModuleDouble())
-            )
+            accumulator.sum = try decoder.readModuleDouble()
+            accumulator.count = count(try decoder.readModuleDouble())
             // After an overflow, Redis keeps the mean in place of the sum.
             if try decoder.readModuleNumber() != 0 { accumulator.sum *= Double(accumulator.count) }
         case .first:
             accumulator.first.value = try decoder.readModuleDouble()
             accumulator.count = try decoder.readModuleNumber() == 0 ? 1 : 0
         case .deviation, .sampleDeviation, .variance, .sampleVariance:
-            (accumulator.sum, accumulator.squareSum) = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
-            (accumulator.count, accumulator.offsetSum) = (
-                try decoder.readModuleNumber(in: 0...1 << 60), accumulator.sum
-            )
+            accumulator.sum = try decoder.readModuleDouble()
+            accumulator.squareSum = try decoder.readModuleDouble()
+            accumulator.count = try decoder.readModuleNumber(in: 0...1 << 60)
+            accumulator.offsetSum = accumulator.sum
         case .weightedAverage:
             accumulator.area = try decoder.readModuleDouble()
             accumulator.last = Sample(
@@ -175,7 +179,8 @@ extension Rule {
             )
             var numbers: [Int] = []
             for _ in 0..<7 { numbers.append(Int(clamping: try decoder.readModuleNumber())) }
-            (accumulator.areaStart, accumulator.count) = (numbers[2], min(numbers[5], 1 << 60))
+            accumulator.areaStart = numbers[2]
+            accumulator.count = min(numbers[5], 1 << 60)
         }
         self.init(destination: destination, function: function, buckets: buckets)
         if start != nil, hasSamples, accumulator.hasValue(of: function) { open = accumulator }

@@ -59,7 +59,10 @@ struct Series {
     /// A random number that a source shares with its destinations, because other series may have had the same names.
     var family: UInt32 = 0
 
-    init(name: [UInt8], _ samples: Samples) { (self.name, self.samples) = (name, samples) }
+    init(name: [UInt8], _ samples: Samples) {
+        self.name = name
+        self.samples = samples
+    }
 
     var hasCompanions: Bool { source != nil || !rules.isEmpty }
 
@@ -74,7 +77,8 @@ struct Series {
     subscript(label name: [UInt8]) -> [UInt8]? { labels.first { $0.name == name }?.value }
 
     mutating func setLabels(_ new: [Label]) {
-        (labels, labelByteCount) = (new, new.reduce(new.usedBytes) { $0 + $1.name.usedBytes + $1.value.usedBytes })
+        labels = new
+        labelByteCount = new.reduce(new.usedBytes) { $0 + $1.name.usedBytes + $1.value.usedBytes }
     }
 
     /// - Parameter given: the policy of the command.

@@ -10,9 +10,8 @@ package struct VectorGraph: Sendable {
 
     /// - Parameter linkCount: the M of HNSW; nil for no links.
     package init(_ measure: VectorMeasure, linkCount: Int?) {
-        (index, isFlat) = (
-            VectorIndex(VectorSpace(measure), linkCount: linkCount.map { max(2, $0) } ?? 1), linkCount == nil
-        )
+        index = VectorIndex(VectorSpace(measure), linkCount: linkCount.map { max(2, $0) } ?? 1)
+        isFlat = linkCount == nil
     }
 
     package var count: Int { index.count }

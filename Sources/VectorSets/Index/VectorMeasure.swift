@@ -30,7 +30,9 @@ package struct VectorMeasure: Sendable {
     private let kernels = Kernels.chosen
 
     package init(dimension: Int, metric: Metric, form: Form) {
-        (self.dimension, self.metric, self.form) = (dimension, metric, form)
+        self.dimension = dimension
+        self.metric = metric
+        self.form = form
         roundingError = 0.55 * Double(dimension).squareRoot() / Self.stepsPerLength
     }
 
@@ -72,7 +74,10 @@ package struct VectorMeasure: Sendable {
             let four = SIMD4(vector[start], vector[start + 1], vector[start + 2], vector[start + 3])
             sums += four * four
         }
-        while end < vector.count { (sums[0], end) = (sums[0] + vector[end] * vector[end], end + 1) }
+        while end < vector.count {
+            sums[0] += vector[end] * vector[end]
+            end += 1
+        }
         return ((sums[0] + sums[1]) + (sums[2] + sums[3])).squareRoot()
     }
 

@@ -29,7 +29,9 @@ struct VectorSpace {
     private static let headByteCount = 8
 
     init(dimension: Int, quantization: Quantization) {
-        (self.dimension, self.quantization, measure) = (dimension, quantization, nil)
+        self.dimension = dimension
+        self.quantization = quantization
+        measure = nil
         codeByteCount =
             switch quantization {
             case .none: dimension * 4
@@ -39,7 +41,9 @@ struct VectorSpace {
     }
 
     init(_ measure: VectorMeasure) {
-        (dimension, quantization, codeByteCount) = (measure.dimension, .none, measure.recordByteCount)
+        dimension = measure.dimension
+        quantization = .none
+        codeByteCount = measure.recordByteCount
         self.measure = measure
     }
 

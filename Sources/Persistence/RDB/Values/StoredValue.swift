@@ -52,7 +52,8 @@ public struct ValueFormat: Sendable {
         allowsCopy: Bool = false
     ) {
         moduleID = idOfModule(named: name, encoding: encoding)
-        (readableEncodings, self.allowsCopy) = (encodings, allowsCopy)
+        readableEncodings = encodings
+        self.allowsCopy = allowsCopy
         (number, leastVersion, layout) = (RDBOpcode.moduleValue, RDBVersion(9), .keyAndModule)
     }
 
