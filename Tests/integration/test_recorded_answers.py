@@ -1,4 +1,4 @@
-"""The answers that the modules of Redis have given. They are not a part of the project, but beside it, in ../shared."""
+"""The answers that the modules of Redis have given. Tests/answers/README.md names their source."""
 
 import shutil
 import subprocess
@@ -8,27 +8,34 @@ import pytest
 
 from nodes import ROOT
 
-ANSWERS = ROOT.parent / "shared/answers"
-pytestmark = [pytest.mark.apus_only, pytest.mark.skipif(not ANSWERS.is_dir(), reason=f"{ANSWERS} does not exist")]
+ANSWERS = ROOT / "Tests/answers"
+pytestmark = pytest.mark.apus_only
 
 
 def replay(node, name, *options):
-    command = [sys.executable, ANSWERS / "replay.py", *options, str(node.address[1]), ANSWERS / f"{name}.jsonl"]
-    result = subprocess.run(command, capture_output=True, text=True)
-    assert result.returncode == 0, result.stdout[-4000:]
+    command = [sys.executable, ANSWERS / "replay.py", "--differences", ANSWERS / "differences.txt", *options]
+    result = subprocess.run([*command, str(node.port), ANSWERS / f"{name}.jsonl"], capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
-@pytest.mark.parametrize(
-    "name, share",
-    [("json", "0.99"), ("search", "0.97"), ("filters", "0.99"), ("sketches", "0.99"), ("timeseries", "0.99")],
-)
-def test_the_recorded_answers_hold(start, name, share):
-    replay(start("apus", workers=2), name, "--at-least", share)
+@pytest.mark.parametrize("name", ["json", "search", "filters", "sketches", "timeseries"])
+def test_the_recorded_answers_hold(start, name):
+    replay(start("apus", workers=2), name)
 
 
 def test_a_file_with_all_types_is_loaded_and_saved(start):
     node = start("apus", start=False)
     shutil.copyfile(ANSWERS / "stack.rdb", node.folder / "dump.rdb")
-    replay(node.start(), "stack-rdb", "--keep", "--at-least", "1")
+    replay(node.start(), "stack-rdb", "--keep")
     node.call("SAVE")
-    replay(node.restart(), "stack-rdb", "--keep", "--at-least", "1")
+    replay(node.restart(), "stack-rdb", "--keep")
+
+
+def test_an_unknown_and_an_outdated_difference_both_fail(start, tmp_path):
+    differences = tmp_path / "differences.txt"
+    differences.write_text("right\n")
+    case = '{"name": "%s", "protocol": 2, "steps": [[["ECHO", "a"], "%s"]]}\n'
+    (tmp_path / "cases.jsonl").write_text(case % ("right", "a") + case % ("wrong", "b"))
+
+    with pytest.raises(AssertionError, match=r"holds, but is listed as a difference: right\s+fails: wrong"):
+        replay(start("apus"), tmp_path / "cases", "--differences", differences)
