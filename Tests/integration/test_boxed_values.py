@@ -215,27 +215,41 @@ def test_a_replica_gets_the_snapshot_and_the_changes(start, kind, kinds):
         assert replica.call("DUMP", "large") == primary.call("DUMP", "large"), SEED
 
 
-@pytest.mark.parametrize("is_atomic", [True, False], ids=["atomic", "key by key"])
-def test_values_move_with_their_slot(start, kind, is_atomic):
-    source, target = nodes = [start("apus", *OPTIONS, cluster=True) for _ in range(2)]
+@pytest.fixture(scope="module")
+def two_shards(lasting):
+    nodes = [lasting("apus", *OPTIONS, cluster=True) for _ in range(2)]
     join(nodes)
-    wait_for_cluster(nodes)
-    kind.fill(source, "b", LARGE)
-    slot, payload = source.call("CLUSTER", "KEYSLOT", "b"), source.call("DUMP", "b")
+    return nodes
+
+
+@pytest.fixture(scope="module")
+def one_shard(lasting):
+    return tool.form(lasting, 1, *OPTIONS)[0]
+
+
+@pytest.mark.parametrize("is_atomic", [True, False], ids=["atomic", "key by key"])
+def test_values_move_with_their_slot(two_shards, kind, is_atomic):
+    source, target = two_shards
+    wait_for_cluster(two_shards)
+    # Earlier cases have moved some slots away.
+    key = next(key for key in map(str, range(1000)) if source.call("EXISTS", key) == 0)
+    kind.fill(source, key, LARGE)
+    slot, payload = source.call("CLUSTER", "KEYSLOT", key), source.call("DUMP", key)
 
     if is_atomic:
         assert source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", target.id) == "OK"
     else:
         target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id)
-        assert source.call("MIGRATE", *target.address, "b", 0, 10_000) == "OK"
+        assert source.call("MIGRATE", *target.address, key, 0, 10_000) == "OK"
         target.call("CLUSTER", "SETSLOT", slot, "NODE", target.id)
 
-    wait_for(lambda: target.call("DUMP", "b") == payload)
+    wait_for(lambda: target.call("DUMP", key) == payload)
     wait_for_value(0, lambda: source.call("DBSIZE"))
 
 
-def test_the_tool_imports_values(start, kind):
-    old, (node,) = start(peer(kind), *OPTIONS), tool.form(start, 1, *OPTIONS)
+def test_the_tool_imports_values(start, one_shard, kind):
+    old, node = start(peer(kind), *OPTIONS), one_shard
+    assert node.call("FLUSHALL") == "OK"
     expected = fill(kind, old)
 
     tool.run("import", old, "--node", node, "--until-idle", "--yes")
