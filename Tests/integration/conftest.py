@@ -8,6 +8,7 @@ the tests that use the fixture `workers` with 4 workers; several numbers are sep
 import collections
 import gc
 import os
+import re
 import shutil
 
 import pytest
@@ -18,6 +19,8 @@ from shares import Case, sample
 
 #: Tests that use the fixture `workers` run once with each of these numbers. A module may define its own WORKERS.
 WORKERS = [1, 2]
+#: Swift prints this for a failed `assert`, and for overlapping accesses to a variable.
+FAILED_CHECK = re.compile(r"^(\S+\.swift:\d+: Assertion failed|Simultaneous accesses to)", re.MULTILINE)
 
 
 def pytest_addoption(parser):
@@ -28,7 +31,8 @@ def pytest_addoption(parser):
 def pytest_configure(config):
     config.addinivalue_line("markers", "slow: with --quick, only one case runs: the first with the most workers")
     config.addinivalue_line("markers", "apus_only: tests a feature that only Apus has")
-    config.addinivalue_line("markers", "not_in_sample: takes long or needs root, so --share sample does not choose it")
+    config.addinivalue_line("markers", "not_in_sample: takes long, or needs root or the release server")
+    config.addinivalue_line("markers", "alone: measures time, so ./test runs it while no other test runs")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -100,6 +104,10 @@ class Starter:
     def end(self):
         for node in self.nodes:
             node.kill()
+        # A test may not notice that a debug server has ended, for example if it is a replica.
+        for node in self.nodes:
+            found = FAILED_CHECK.search(node.log())
+            assert not found, f"{node}: {found.string[found.start():][:5000]}"
 
 
 def pytest_generate_tests(metafunc):

@@ -8,8 +8,10 @@ import zlib
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-#: The fixtures that need root, and the markers of tests that take long or need root.
-EXCLUDED = frozenset({"clusters", "machine", "network", "small_disk", "slow", "not_in_sample"})
+#: The fixtures and markers of tests that need root, take long, or need the speed of the release server.
+EXCLUDED = frozenset(
+    {"clusters", "machine", "network", "small_disk", "saving", "sortable", "slow", "alone", "not_in_sample"}
+)
 
 
 @dataclass(frozen=True)

@@ -63,7 +63,7 @@ class TestAThousandNodes:
             return node
         return begin
 
-    @pytest.mark.not_in_sample
+    @pytest.mark.alone
     def test_topology_replies_take_less_than_five_milliseconds(self, known, workers):
         kinds = ("apus", "redis", "valkey") if workers == 1 else ("apus",)
         figures = {}
@@ -114,7 +114,7 @@ class TestAThousandNodes:
 
 
 @pytest.mark.apus_only
-@pytest.mark.not_in_sample
+@pytest.mark.alone
 class TestSlots:
     """Commands for a slot with ten keys take about the same time with and without many keys in other slots."""
 

@@ -139,6 +139,7 @@ def test_one_of_two_scripts_that_need_each_others_keys_succeeds(start):
     assert 2 in replies and all(reply in (1, 2) or reply.startswith("TRYAGAIN") for reply in replies)
 
 
+@pytest.mark.alone
 def test_keys_and_a_long_command_end_beside_a_long_script(start, workers):
     node = start_node(start, workers, "--busy-reply-threshold", 0)
     fill = "for i = 1, 40000 do redis.call('SET', 'k' .. i, 1) redis.call('XADD', 'stream', i, 'f', 'v') end"

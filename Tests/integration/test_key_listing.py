@@ -8,7 +8,7 @@ import pytest
 
 from wire import command, wait_for
 
-pytestmark = pytest.mark.apus_only
+pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 WORKERS = [1, 4]
 COUNT = 60_000
 FILL = f"for i = 1, {COUNT} do redis.call('SET', 'k' .. i, 1) end"

@@ -138,6 +138,7 @@ def microseconds(node, kind, *words, without_cpu_waits=False):
 @pytest.mark.apus_only
 @pytest.mark.parametrize("kind", ["set", "zset"])
 @pytest.mark.slow
+@pytest.mark.alone
 def test_commands_are_quick_while_a_large_value_is_freed(node, kind):
     node.call("FLUSHALL", "SYNC")
     node.call("CONFIG", "SET", "lazyfree-lazy-user-del", "no")

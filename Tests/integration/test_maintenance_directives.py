@@ -36,6 +36,7 @@ def test_a_table_ends_its_growth_without_commands_only_with_active_rehashing(sta
     wait_for(lambda: memory() < before - 40_000)
 
 
+@pytest.mark.not_in_sample
 def test_a_higher_effort_tolerates_fewer_expired_keys(start):
     """5 % of the keys have expired. Effort 1 tolerates 10 %, so its small steps need minutes. Effort 10 tolerates 1 %."""
     node = start("apus", "--hz", 1, "--active-expire-effort", 1)

@@ -96,6 +96,7 @@ class TestTargetsThatFail:
         source.kill()
         assert other.call("GET", "moved") == b"v"
 
+    @pytest.mark.alone
     def test_the_timeout_starts_again_with_each_part_of_an_answer(self, server, target):
         """A target that answers byte by byte may need more time in total than the timeout."""
         def slow(target, connection):

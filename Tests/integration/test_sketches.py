@@ -32,6 +32,7 @@ def count_true(node, command, prefix, count, *options):
 
 
 @pytest.mark.parametrize("shape", [(MILLION, "NONSCALING"), (100_000,)], ids=["fixed", "growing"])
+@pytest.mark.not_in_sample
 def test_a_bloom_filter_keeps_its_error_rate(start, shape):
     server = start("apus")
     server.call("BF.RESERVE", "f", 0.01, *shape)
@@ -41,6 +42,7 @@ def test_a_bloom_filter_keeps_its_error_rate(start, shape):
     assert 500 < count_true(server, "BF.MEXISTS", "out", 100_000) < 1100
 
 
+@pytest.mark.not_in_sample
 def test_a_cuckoo_filter_keeps_its_error_rate(start):
     server = start("apus")
     server.call("CF.RESERVE", "f", 2 * MILLION)

@@ -102,6 +102,7 @@ SEARCHES = {
 
 
 @pytest.mark.parametrize("name", SEARCHES)
+@pytest.mark.not_in_sample
 def test_a_long_search_lets_others_go_first_and_reaches_the_file(start, name):
     words, expected = SEARCHES[name]
     node = start("apus", "--appendonly", "yes", "--enable-debug-command", "yes", workers=1)

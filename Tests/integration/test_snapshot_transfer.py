@@ -50,6 +50,7 @@ def test_the_snapshot_becomes_the_rdb_file_unless_rdb_del_sync_files_is_set(star
 
 
 @pytest.mark.slow
+@pytest.mark.alone
 def test_a_replica_waits_for_a_file_that_takes_longer_than_its_timeout(start, primary):
     primary.call("CONFIG", "SET", "repl-diskless-sync", "no")
     replica = follow(start, primary, "--repl-timeout", 3)

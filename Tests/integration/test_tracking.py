@@ -251,6 +251,7 @@ def test_a_blocked_read_is_tracked_after_it_was_served(server):
 
 
 @pytest.mark.apus_only
+@pytest.mark.not_in_sample
 def test_many_prefixes_are_checked_quickly(server):
     tracker(server, "BCAST", *(word for number in range(100_000) for word in ("PREFIX", f"{number:06}"))).close()
 
@@ -264,6 +265,7 @@ def test_a_refused_command_ends_client_caching(server):
 
 
 @pytest.mark.apus_only
+@pytest.mark.alone
 def test_a_full_tracking_table_does_not_become_slower(start):
     seconds = []
     node = start("apus", "--tracking-table-max-keys", "190000", workers=1)
