@@ -69,14 +69,18 @@ class Client(threading.Thread):
             pass
 
 
+def promise_and_workers(seed):
+    combinations = [(promise, workers) for promise in PROMISES for workers in WORKERS]
+    return combinations[seed % len(combinations)]
+
+
 class Episode:
     """One server that is killed several times."""
 
     def __init__(self, seed, folder, counts):
         self.random = random.Random(seed)
         self.counts = counts
-        combinations = [(promise, workers) for promise in PROMISES for workers in WORKERS]
-        self.promise, workers = combinations[seed % len(combinations)]
+        self.promise, workers = promise_and_workers(seed)
         options = ["--appendonly", "no"] if self.promise == "dump" else ["--appendonly", "yes", "--appendfsync", self.promise]
         options += ["--aof-use-rdb-preamble", self.random.choice(("yes", "yes", "no"))]
         self.node = nodes.Node("apus", folder / "node", *options, workers=workers)
@@ -250,6 +254,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kills", type=int, default=200, help="the number of restarts after which the data are checked")
     parser.add_argument("--seed", type=int, help="seed of the first episode; the next one has the next number")
+    parser.add_argument("--promises", nargs="+", choices=sorted(set(PROMISES)), default=PROMISES, help="skip the episodes with other promises")
     parser.add_argument("--server", help="command that starts the server (.build/release/apus server)")
     parser.add_argument("--keep-going", action="store_true", help="continue with the next episode after a failure")
     options = parser.parse_args()
@@ -260,6 +265,8 @@ def main():
 
     counts, failures, done = collections.Counter(), 0, 0
     while done < options.kills and (not failures or options.keep_going):
+        while promise_and_workers(seed)[0] not in options.promises:
+            seed += 1
         folder = pathlib.Path(tempfile.mkdtemp(prefix="apus-crash-"))
         kills = min(KILLS_PER_EPISODE, options.kills - done)
         episode = Episode(seed, folder, counts)

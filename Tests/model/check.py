@@ -7,17 +7,18 @@ the models find the faults of the old rules, need each new rule, and reach write
 
 import argparse
 import re
+import resource
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
-import time
 from dataclasses import dataclass
 from pathlib import Path
 
 MODELS = Path(__file__).resolve().parent
 MEMORY_MEGABYTES = 3800
-TIMEOUT_SECONDS = 600
+CPU_SECONDS = 600
 
 ONE_OWNER = "oneOwner"
 NO_LOST_WRITE = "noLostWrite"
@@ -149,13 +150,20 @@ class CheckError(Exception):
     """A tool failed, or the search did not give the expected result."""
 
 
+def limit_cpu_time() -> None:
+    """A limit of the wall time would end a search of low priority on a busy machine."""
+    resource.setrlimit(resource.RLIMIT_CPU, (CPU_SECONDS, CPU_SECONDS + 10))
+
+
+def cpu_seconds_of_tools() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
 def run(command: list[str], folder: Path) -> str:
-    try:
-        result = subprocess.run(
-            command, cwd=folder, capture_output=True, text=True, timeout=TIMEOUT_SECONDS, check=False
-        )
-    except subprocess.TimeoutExpired as error:
-        raise CheckError(f"{command[0]} did not finish in {TIMEOUT_SECONDS} s") from error
+    result = subprocess.run(command, cwd=folder, capture_output=True, text=True, preexec_fn=limit_cpu_time, check=False)
+    if result.returncode == -signal.SIGXCPU:
+        raise CheckError(f"{command[0]} did not finish in {CPU_SECONDS} s of CPU time")
     output = result.stdout + result.stderr
     if result.returncode != 0:
         raise CheckError(f"{command[0]} exited with {result.returncode}:\n{output}")
@@ -226,11 +234,11 @@ def main() -> int:
 
     failed = 0
     for name, configuration in selected:
-        start = time.monotonic()
+        start = cpu_seconds_of_tools()
         with tempfile.TemporaryDirectory(prefix="apus-model-") as folder:
             try:
                 summary = check(configuration, Path(folder))
-                print(f"ok   {name}: {summary} ({time.monotonic() - start:.1f} s)", flush=True)
+                print(f"ok   {name}: {summary} ({cpu_seconds_of_tools() - start:.1f} s)", flush=True)
                 if arguments.trace and configuration.violates:
                     print(counterexample(configuration, Path(folder)), flush=True)
             except CheckError as error:

@@ -13,10 +13,8 @@ from wire import wait_for
 ENVIRONMENT = ["env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "DEBIAN_FRONTEND=noninteractive"]
 
 
-def debian_root() -> Path:
-    """Returns a minimal Debian 12, which is kept in .cache. The machines have no network, so apt's cache in it gets
-    the packages that the tests install.
-    """
+def minimal_root() -> Path:
+    """Returns a minimal Debian 12, which is kept in .cache."""
     root = (ROOT / ".cache/debian-root").resolve()
     if not root.exists():
         unfinished = root.with_suffix(".new")
@@ -25,6 +23,12 @@ def debian_root() -> Path:
         options = ["--variant=minbase", "--include=systemd,dbus"]
         run("unshare", "--mount", "debootstrap", *options, "bookworm", unfinished, timeout=900)
         unfinished.rename(root)
+    return root
+
+
+def debian_root() -> Path:
+    """The machines have no network, so apt's cache in their root gets the packages that the tests install."""
+    root = minimal_root()
     (root / "etc/apt/apt.conf.d/50host").write_text(run("apt-config", "dump", "Acquire") + "\n")
     shutil.copy("/etc/resolv.conf", root / "etc/resolv.conf")
     shutil.copy(product("apus_*.deb"), root / "var/tmp/apus.deb")
