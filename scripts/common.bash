@@ -3,6 +3,7 @@
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 cache=$root/.cache
 server=$root/.build/release/apus
+python=$cache/venv/bin/python
 
 # Prints the version of Apus, which stands only in this Swift file.
 product_version() { sed -n 's/.* let version = "\(.*\)"$/\1/p' "$root/Sources/System/Product.swift"; }
@@ -38,6 +39,8 @@ need_libraries() {
         libutf8proc-dev libxxhash-dev
 }
 
+need_packing_tools() { need_packages binutils busybox dpkg-dev jq patchelf redis-tools umoci; }
+
 # Runs `swift build`. The compiler spends much of its time waiting for memory, and needs a fifth less with jemalloc and
 # huge pages.
 swift_build() { LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,dirty_decay_ms:-1 swift build "$@"; }
@@ -50,11 +53,10 @@ build_release() {
     (cd "$root" && swift_build -c release --product apus)
 }
 
-# Sets $python to the interpreter of a virtual environment with the packages of scripts/requirements.txt.
+# Creates the virtual environment of $python, with the packages of scripts/requirements.txt.
 # The environment keeps a copy of that file, which shows when the packages must be installed again.
 need_python() {
     need_packages python3-venv
-    python=$cache/venv/bin/python
     [ -x "$python" ] || python3 -m venv --system-site-packages "$cache/venv"
     local wanted=$root/scripts/requirements.txt installed=$cache/venv/requirements.txt
     cmp -s "$wanted" "$installed" && return

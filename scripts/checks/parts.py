@@ -1,0 +1,109 @@
+"""The jobs of `./test PART`, which run one after the other. Each calls a function of steps.bash."""
+
+import shlex
+from dataclasses import replace
+from pathlib import Path
+
+from jobs import Job, Mode
+
+STEPS = ("bash", str(Path(__file__).resolve().with_name("steps.bash")))
+
+#: The package manager locks its folder, even to run tests.
+BUILD_FOLDER = "build folder"
+#: Outside of a network namespace, two jobs could choose the same free port, or connect to each other's servers.
+PORTS = "ports"
+#: The clients of two chaos tests would take too much CPU time from each other's clusters.
+CHAOS_CLUSTER = "chaos cluster"
+
+PYTEST = r"(passed|failed|error|skipped).* in "
+
+
+def step(name: str, words: str, closing: str = "", *locks: str, mode: Mode = Mode.SHARED) -> Job:
+    pattern = f"{closing}|rror:" if closing else "rror:"
+    return Job(name, (*STEPS, *shlex.split(words)), mode, locks=locks, closing=pattern)
+
+
+def with_arguments(job: Job, *arguments: str) -> Job:
+    return replace(job, command=(*job.command, *arguments))
+
+
+TOOLS = step("tools", "install_tools")
+BUILD_DEBUG = step("build-debug", "swift_build --build-tests", "", BUILD_FOLDER)
+BUILD_RELEASE = step("build-release", "build_server", "", BUILD_FOLDER)
+BUILD_SIMULATOR = step("build-simulator", "swift_build -c release --product apus-simulate", "", BUILD_FOLDER)
+BUILD_REFERENCE = step("build-reference", "swift_build --product apus-reference", "", BUILD_FOLDER)
+
+LINT = step("lint", "lint", "no problems found")
+REFERENCES = step("references", "references", "up to date")
+UNIT = step("unit", "unit --skip", "Test run with", BUILD_FOLDER)
+UNIT_LIBRARY = step("unit-library", "unit --filter", "Test run with", BUILD_FOLDER, PORTS)
+SCHEDULER = step("scheduler", "run_pytest 600 scripts/checks", PYTEST)
+MODEL = step("model", "model", r"\d+ passed, \d+ failed")
+SIMULATE = step("simulate", "simulate", "seeds, ")
+COMMANDS = step("commands", "fuzz_commands", "calls to ")
+BUS = step("bus", "fuzz_bus", "seeds, ")
+INTEGRATION = step("integration", "integration", PYTEST, PORTS, mode=Mode.WIDE)
+UNTIMED = with_arguments(INTEGRATION, "-m", "not alone")
+TIMED = step("integration-alone", "integration -n 0 -m alone", PYTEST, PORTS, mode=Mode.ALONE)
+CRASH = step("crash", "crash", "kills: ", PORTS)
+FUZZ = step("fuzz", "fuzz", "calls and ", PORTS)
+CHAOS_CHECKER = step("chaos-checker", "run_pytest 600 Tests/chaos", PYTEST)
+CHAOS = step("chaos", "chaos", "^chaos ", CHAOS_CLUSTER)
+# Without the quorum, the test must find lost writes. With nodes that ignore their reservations, each check of isolation
+# must find an anomaly. Both runs end as soon as they have.
+CHAOS_CONTROL = step("chaos-control", "chaos --quorum 0 --seconds 240", "^chaos ", CHAOS_CLUSTER)
+CHAOS_ISOLATION = step(
+    "chaos-isolation", "chaos --skip-reservations --replicas 1 --seconds 240", "^chaos ", CHAOS_CLUSTER
+)
+CHAOS_COPIES = step("chaos-copies", "chaos --autopilot --seconds 75", "^chaos ", CHAOS_CLUSTER)
+CONFORMANCE = step("conformance", "conformance", "tests pass, ", PORTS, mode=Mode.ALONE)
+LIBRARIES = step("libraries", "libraries", "tests pass, ")
+INSTALL = step("install", "install_packages", PYTEST)
+UPGRADES = [
+    # This commit has the first file formats, and no autopilot.
+    step("upgrade-ca323a81", "upgrade_from ca323a81 Tests/upgrade/test_upgrade.py", PYTEST),
+    step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade", PYTEST),
+]
+
+#: The builds and the tests of each part. Its last test gets the arguments.
+PARTS: dict[str, tuple[list[Job], list[Job]]] = {
+    "lint": ([BUILD_REFERENCE], [LINT, REFERENCES]),
+    "unit": ([BUILD_DEBUG], [UNIT_LIBRARY, UNIT]),
+    "scheduler": ([], [SCHEDULER]),
+    "model": ([], [MODEL]),
+    "simulate": ([BUILD_SIMULATOR], [SIMULATE]),
+    "integration": ([BUILD_RELEASE], [INTEGRATION]),
+    "crash": ([BUILD_RELEASE], [CRASH]),
+    "chaos": ([BUILD_RELEASE], [CHAOS_CHECKER, CHAOS]),
+    "fuzz": ([BUILD_RELEASE, BUILD_SIMULATOR], [COMMANDS, BUS, FUZZ]),
+    "conformance": ([BUILD_RELEASE], [CONFORMANCE]),
+    "libraries": ([BUILD_RELEASE], [LIBRARIES]),
+    "install": ([], [INSTALL]),
+    "races": ([], [step("races", "races", "data race")]),
+    "package": ([], [step("package", "package", "a key was stored")]),
+    "upgrade": ([BUILD_RELEASE], UPGRADES),
+    "redis-py": ([BUILD_RELEASE], [step("redis-py", "redis_py", "tests pass ")]),
+}
+#: After one of these parts, the other words name further parts.
+WITHOUT_ARGUMENTS = ("lint", "unit", "scheduler", "races", "upgrade")
+
+
+def jobs_of_part(name: str, arguments: list[str]) -> list[Job]:
+    builds, tests = PARTS[name]
+    tests = [*tests[:-1], with_arguments(tests[-1], *arguments)]
+    if name == "chaos" and not arguments:
+        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_COPIES]
+    if name == "integration" and arguments in ([], ["--quick"]):
+        tests = [with_arguments(job, *arguments) for job in (UNTIMED, TIMED)]
+    if name == "fuzz" and any(word.startswith("--seed") for word in arguments):
+        # A seed repeats an episode of fuzz.py, so the calls in one process are left out.
+        builds, tests = [BUILD_RELEASE], tests[-1:]
+    needed = tuple(job.name for job in (TOOLS, *builds))
+    return [replace(job, after=(TOOLS.name,)) for job in builds] + [replace(job, after=needed) for job in tests]
+
+
+def plan_of_parts(words: list[str]) -> list[Job]:
+    """Raises KeyError for an unknown part."""
+    names, arguments = (words, []) if words[0] in WITHOUT_ARGUMENTS else (words[:1], words[1:])
+    jobs = [job for name in names for job in jobs_of_part(name, arguments)]
+    return [with_arguments(TOOLS, *names), *dict.fromkeys(jobs)]

@@ -1,0 +1,103 @@
+"""The jobs of `./test`, `./test rest` and `./test all`, which run side by side.
+
+The number of each job is its budget in seconds, for a clean clone on two cores.
+"""
+
+import os
+from dataclasses import replace
+
+import parts
+from jobs import Job, Mode
+from parts import STEPS, step, with_arguments
+
+
+def planned(job: Job, budget_seconds: int, after: tuple[str, ...], words: str = "", mode: Mode | None = None) -> Job:
+    job = with_arguments(job, *words.split())
+    return replace(job, budget_seconds=budget_seconds, after=after, mode=mode or job.mode)
+
+
+def debug(job: Job) -> Job:
+    """Returns the job for the debug server and simulator. They are slower, but check all assertions."""
+    return replace(job, name=f"{job.name}-debug", command=(*STEPS, "with_debug_build", *job.command[len(STEPS) :]))
+
+
+HEADERS = ("build-tools",)
+TOOLS = ("tools",)
+DEBUG = ("tools", "build-debug")
+RELEASE = ("tools", "suites", "build-release")
+SIMULATOR = ("build-simulator",)
+
+QUICK_PARTS = "lint model integration crash chaos fuzz conformance"
+SUITE_JOBS = f"--jobs {min(2 * len(os.sched_getaffinity(0)), 8)}"
+#: With the promise `everysec`, the crash test measures the age of lost writes.
+UNTIMED_PROMISES = "--promises always no dump"
+GATEWAY_SUITE = replace(with_arguments(parts.CONFORMANCE, "--gateway"), name="conformance-gateway")
+
+BUILD_TOOLS = planned(step("build-tools", "install_build_tools"), 60, ())
+
+#: The tests that `./test` and `./test all` share.
+BASICS = [
+    planned(parts.LINT, 60, TOOLS, mode=Mode.IDLE),
+    planned(parts.SCHEDULER, 30, TOOLS),
+    planned(debug(parts.INTEGRATION), 180, DEBUG, "--quick --share sample"),
+    planned(parts.UNIT, 360, DEBUG, mode=Mode.IDLE),
+    planned(parts.UNIT_LIBRARY, 60, DEBUG),
+    planned(parts.REFERENCES, 10, DEBUG, mode=Mode.IDLE),
+    planned(debug(parts.SIMULATE), 40, DEBUG, "--seeds 2 --minutes 1", Mode.IDLE),
+    planned(debug(parts.COMMANDS), 40, DEBUG, "10000"),
+    planned(debug(parts.BUS), 40, DEBUG, "2000"),
+]
+
+QUICK = [
+    BUILD_TOOLS,
+    planned(parts.BUILD_DEBUG, 540, HEADERS),
+    planned(parts.TOOLS, 300, HEADERS, QUICK_PARTS),
+    planned(step("suites", "download_suites conformance"), 60, TOOLS),
+    planned(parts.MODEL, 30, TOOLS, "--only copies", Mode.IDLE),
+    planned(parts.CHAOS_CHECKER, 10, TOOLS),
+    *BASICS,
+    planned(debug(parts.CHAOS), 60, DEBUG, "--seconds 10"),
+    planned(debug(parts.CRASH), 40, DEBUG, f"--kills 5 {UNTIMED_PROMISES}"),
+    planned(debug(parts.FUZZ), 40, DEBUG, "--seconds 5 --kind standalone"),
+    planned(debug(parts.CONFORMANCE), 40, DEBUG, f"{SUITE_JOBS} unit/type/incr unit/keyspace unit/acl-v2 unit/pubsub"),
+]
+
+# The release build comes first, so that the other builds can compute while its tests wait.
+LONG_RUNS = [
+    BUILD_TOOLS,
+    planned(parts.BUILD_RELEASE, 780, HEADERS),
+    planned(parts.TOOLS, 360, HEADERS, f"{QUICK_PARTS} libraries install"),
+    planned(step("suites", "download_suites conformance libraries install"), 300, TOOLS),
+    planned(parts.MODEL, 300, TOOLS, mode=Mode.IDLE),
+    planned(parts.CHAOS_CHECKER, 10, TOOLS),
+    planned(parts.BUILD_SIMULATOR, 180, HEADERS, mode=Mode.IDLE),
+    planned(parts.UNTIMED, 1080, RELEASE, "--quick"),
+    planned(parts.CHAOS, 100, RELEASE),
+    planned(parts.CHAOS_COPIES, 120, RELEASE),
+    planned(parts.CHAOS_CONTROL, 60, RELEASE),
+    planned(parts.CHAOS_ISOLATION, 60, RELEASE),
+    planned(parts.CRASH, 90, RELEASE, f"--kills 30 {UNTIMED_PROMISES}"),
+    planned(parts.FUZZ, 80, RELEASE, "--seconds 45"),
+    planned(parts.LIBRARIES, 180, RELEASE, "--quick"),
+    planned(step("install", "install_built_packages", parts.PYTEST), 360, RELEASE),
+    planned(parts.COMMANDS, 90, SIMULATOR),
+    planned(parts.BUS, 90, SIMULATOR),
+    planned(replace(parts.CRASH, name="crash-everysec"), 30, RELEASE, "--kills 10 --promises everysec", Mode.ALONE),
+    planned(parts.TIMED, 60, RELEASE, "--quick"),
+    planned(parts.CONFORMANCE, 120, RELEASE, f"--quick {SUITE_JOBS}"),
+    planned(GATEWAY_SUITE, 40, RELEASE, f"{SUITE_JOBS} unit/keyspace unit/multi unit/pubsub"),
+]
+
+SIMULATE = planned(parts.SIMULATE, 600, SIMULATOR, mode=Mode.IDLE)
+
+REST = [*LONG_RUNS, SIMULATE]
+
+ALL = [
+    *LONG_RUNS,
+    planned(parts.BUILD_DEBUG, 780, HEADERS, mode=Mode.IDLE),
+    *BASICS,
+    # Other jobs wait for the debug build, so it gets the idle time first.
+    replace(SIMULATE, after=SIMULATOR + DEBUG),
+]
+
+PLANS = {"": QUICK, "rest": REST, "all": ALL}

@@ -1,0 +1,141 @@
+#!/usr/bin/env bash
+# The commands of the jobs of ./test. Usage: steps.bash FUNCTION [ARGUMENT ...]
+set -euo pipefail
+# shellcheck source=../common.bash
+source "$(dirname "$0")/../common.bash"
+cd "$root"
+# shellcheck source=tools.bash
+source scripts/checks/tools.bash
+simulator=.build/release/apus-simulate
+
+# If APUS_SERVER names another server, nothing needs to be built.
+build_server() { [ -n "${APUS_SERVER:-}" ] || build_release; }
+
+with_debug_build() {
+    export APUS_SERVER=${APUS_SERVER:-"'$root/.build/debug/apus' server"}
+    simulator=.build/debug/apus-simulate
+    "$@"
+}
+
+# call_python FOLDER MODULE FUNCTION
+call_python() { PYTHONPATH=$1:Tests/integration timeout 1200 "$python" -c "import $2; $2.$3()"; }
+
+# download_suites PART ... does in advance what these parts do in their first run.
+download_suites() {
+    local part
+    for part in "$@"; do
+        case $part in
+            conformance) call_python Tests/conformance conformance fetch_suite ;;
+            libraries) call_python Tests/conformance library_suites install ;;
+            install) [ "$(id -u)" -ne 0 ] || call_python Tests/packaging machines minimal_root ;;
+        esac || echo "the part $part will try its download again"
+    done
+}
+
+# run_pytest SECONDS ARGUMENT ...
+run_pytest() {
+    timeout --signal=INT "$1" "$python" -m pytest -q -p no:cacheprovider --durations 15 --durations-min 2 "${@:2}"
+}
+
+lint() {
+    swift format lint -s -p -r Package.swift Sources Tests
+    "$python" scripts/check_folders.py
+    "$python" scripts/lint_scripts.py
+    # A Node.js that is not Debian's finds Debian's modules only by NODE_PATH.
+    NODE_PATH=/usr/share/nodejs eslint Sources/CPages/web
+    tsc --project Sources/CPages
+    echo "no problems found"
+}
+
+references() { .build/debug/apus-reference --check && echo "the references are up to date"; }
+
+# unit --filter|--skip runs the tests of the library, or all others. Beside tests that compute, dozens of the library's
+# servers would wait for a free thread, and their timers would take most of the CPU.
+unit() { swift test --skip-build "$1" '^LibraryTests\.'; }
+
+model() { "$python" Tests/model/check.py "$@"; }
+
+simulate() { timeout 3600 "$simulator" "$@"; }
+
+# Sends random calls to nodes in one process.
+fuzz_commands() { timeout 600 "$simulator" commands --calls "${1:-1000000}" --payloads Tests/PersistenceTests; }
+
+# Sends mutated packets and nodes.conf files to nodes in one process.
+fuzz_bus() { timeout 600 "$simulator" fuzz --packets "${1:-50000}" --first "$RANDOM"; }
+
+# Most tests spend their time waiting for servers, so there are more processes than cores. A process takes a run of
+# tests, which share their servers, and then helps the others.
+integration() {
+    local processes=$(($(nproc) < 4 ? 3 * $(nproc) : 12))
+    run_pytest 2700 Tests/integration -o faulthandler_timeout=120 -n "$processes" --dist worksteal "$@"
+}
+
+crash() { timeout 7200 "$python" Tests/crash/crash.py "$@"; }
+
+# The chaos test shares wire.py with the integration tests. It limits each of its waits, so it needs no timeout.
+# It needs a network namespace, which a user other than root gets inside a user namespace.
+chaos() {
+    local wrapper=()
+    if [ "$(id -u)" -ne 0 ] && unshare --map-root-user true 2>/dev/null; then wrapper=(unshare --map-root-user); fi
+    PYTHONPATH=Tests/integration "${wrapper[@]}" "$python" Tests/chaos/chaos.py "$@"
+}
+
+fuzz() { timeout 7200 "$python" Tests/fuzz/fuzz.py "$@"; }
+
+conformance() { timeout 7200 "$python" Tests/conformance/conformance.py "$@"; }
+
+libraries() { PYTHONPATH=Tests/integration "$python" Tests/conformance/library_suites.py "$@"; }
+
+redis_py() { PYTHONPATH=Tests/integration "$python" Tests/conformance/redis_py.py "$@"; }
+
+# Builds the packages, and installs and runs them on machines that are containers. Most of these tests need root.
+# A file stays in one process, because its tests share a Debian root or an unpacked image.
+install_packages() {
+    ./package
+    PYTHONPATH=Tests/integration run_pytest 1800 Tests/packaging -rfEs -n 3 --dist loadfile "$@"
+}
+
+# Packs the program of `build_server`. Another build would wait for the build folder, and could replace a running server.
+install_built_packages() {
+    [ -n "${APUS_SERVER:-}" ] || export APUS_PROGRAM=${APUS_PROGRAM:-$server}
+    install_packages "$@"
+}
+
+# Runs the fuzzer, and the integration tests of work that threads share, under ThreadSanitizer.
+races() {
+    local reports=$cache/test/races files=(workers pubsub tracking blocking monitor users transactions saving)
+    swift_build --sanitize=thread --scratch-path .build/races --product apus || return
+    rm -rf "$reports" && mkdir "$reports"
+    export TSAN_OPTIONS="log_path=$reports/report suppressions=$root/Tests/fuzz/races.txt"
+    export APUS_SERVER="$root/.build/races/debug/apus server" APUS_TEST_WORKERS=4
+    local status=0 paths=("${files[@]/#/Tests/integration/test_}")
+    fuzz --workers 4 --reply-timeout 120 --seconds 60 || status=1
+    # This server is many times slower, so only the reports count, and not whether the tests pass.
+    run_pytest 600 "${paths[@]/%/.py}" --quick --tb=no -n "$(nproc)" || true
+    local found
+    found=$(find "$reports" -type f -exec grep -h '^SUMMARY' {} + | sort | uniq -c) || true
+    [ -z "$found" ] || { printf '%s\nthe reports of these data races are in %s\n' "$found" "$reports" && return 1; }
+    echo "no data race was reported"
+    return "$status"
+}
+
+# Builds and runs a program outside the checkout, which gets the present files of Apus from a git URL, by a version.
+package() (
+    folder=$(mktemp -d) && trap 'rm -rf "$folder"' EXIT
+    mkdir "$folder/apus" && git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -xC "$folder/apus" &&
+        cp -r Tests/package "$folder/consumer" && cd "$folder/apus" && git init -q && git add -A &&
+        git -c user.name=test -c user.email=test@localhost commit -qm test && git tag "$(product_version)" &&
+        APUS_VERSION=$(product_version) APUS_URL="file://$folder/apus" timeout 3600 swift run --package-path "$folder/consumer" "$@" Server
+)
+
+# upgrade_from COMMIT PATH ... builds an earlier commit, and runs these tests, which upgrade a running cluster of it.
+upgrade_from() {
+    local folder=$cache/earlier-$1
+    if [ ! -x "$folder/.build/release/apus" ]; then
+        mkdir -p "$folder" && git archive "$1" | tar -xC "$folder" &&
+            swift_build --package-path "$folder" -c release --product apus || return
+    fi
+    APUS_EARLIER="$folder/.build/release/apus server" PYTHONPATH=Tests/integration run_pytest 1800 "${@:2}"
+}
+
+"$@"
