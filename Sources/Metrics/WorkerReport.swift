@@ -36,7 +36,7 @@ package final class WorkerReport: Sendable {
         worker.updateCensus()
         clients = worker.census.counts
         (largestInput, largestOutput) = (worker.census.largestInput, worker.census.largestOutput)
-        (trackerCount, deadlineCount) = (executor.trackerCount, executor.deadlineCount)
+        (trackerCount, deadlineCount) = (executor.tracker.clientCount, executor.deadlineCount)
         (localKeyCount, unfinishedExpiryCount) = (executor.localKeyCount, executor.unfinishedExpiryCount)
         processorTime = needs.contains(.processorTimes) ? ProcessorTime(of: .thread) : nil
         (hits, misses) = (executor.call.hitCount, executor.call.missCount)

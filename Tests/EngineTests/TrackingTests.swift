@@ -17,7 +17,10 @@ import Testing
         let client = node.client(on: worker)
         client.session.version = 3
         let prefixes = prefixes.map { Array($0.utf8) }
-        node.executors[worker].setTracking(Tracking(options, target: nil, prefixes: prefixes), for: client.session)
+        node.executors[worker].tracker.setTracking(
+            Tracking(options, target: nil, prefixes: prefixes),
+            for: client.session
+        )
         return client
     }
 
@@ -69,7 +72,7 @@ import Testing
         for client in clients { client.leave() }
 
         #expect(node.core.broadcasts.prefixCount == 0)
-        #expect(node.executors.allSatisfy { $0.trackerCount == 0 })
+        #expect(node.executors.allSatisfy { $0.tracker.clientCount == 0 })
         node.client().say("SET a 1")
         #expect(node.core.trackingTotals.keyCount == 0)
     }

@@ -97,7 +97,7 @@ extension Executor {
             noteRequest(command, arguments, session)
             sampleKeys(of: command, arguments, session)
         }
-        if obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
+        if obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
         // ASKING applies to the next command, which can be another ASKING.
         if wasAsking, !command.traits.contains(.beginsAsking) { endAsking(session) }
         mute(session, since: command.repliesWithPushes && session.replyMode != .forbidden ? reply.mark : mark)
@@ -219,7 +219,7 @@ extension Executor {
     /// ASKING, CLIENT CACHING and CLIENT REPLY also apply to a command that does not run.
     private func endRefusedCommand(_ session: Session, replyMark: Int) -> Interruption? {
         endAsking(session)
-        endCaching(session)
+        tracker.endCaching(session)
         mute(session, since: replyMark)
         return nil
     }

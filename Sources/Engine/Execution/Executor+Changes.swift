@@ -74,7 +74,7 @@ extension Executor: CallHost {
     func didWrite(_ key: Key, database: Int, _ observers: KeyObservers) {
         if !observers.watches.isEmpty { observers.watches.keyDidChange(key.bytes, database: database) }
         observers.mayServe(key, database: database)
-        if adopted.isBroadcasting || !observers.tracked.isEmpty { trackChange(of: key, observers) }
+        if adopted.isBroadcasting || !observers.tracked.isEmpty { tracker.trackChange(of: key, observers) }
         noteLocalChange(of: key, database: database)
     }
 
@@ -87,7 +87,7 @@ extension Executor: CallHost {
     public func databaseDidChange(_ database: Int?) {
         call.hold.set.forEach { report(.invalidated(database: database), in: $0) }
         // Tracking clients get one message for all partitions.
-        if core.trackingTotals.hasClients || core.trackingTotals.keyCount > 0 { invalidateEverything() }
+        if core.trackingTotals.hasClients || core.trackingTotals.keyCount > 0 { tracker.invalidateEverything() }
     }
 
     /// As in Redis, FLUSHALL ends a running snapshot, which would keep the removed keys in memory.
@@ -98,7 +98,7 @@ extension Executor: CallHost {
 
     public func didFlush(_ database: Int?) {
         // A tracking client that has read nothing is no observer of the partitions, but is told as well.
-        if !call.isObserved, core.trackingTotals.hasClients { invalidateEverything() }
+        if !call.isObserved, core.trackingTotals.hasClients { tracker.invalidateEverything() }
         if database ?? 0 == 0 { tellFeatures(.emptied) }
         if let database { return core.hotKeys.remove { $0.database == database } }
         core.hotKeys.reset(at: now)

@@ -200,7 +200,7 @@ extension Executor {
 
     /// Unlocks the partitions, and wakes the workers that have new messages.
     func release() {
-        if adopted.isBroadcasting { broadcastChanges() }
+        if adopted.isBroadcasting { tracker.broadcastChanges() }
         if !call.hold.set.isEmpty {
             if recorder != nil { recordEffects() }
             if settings.isMemoryLimited { publishMemory() }

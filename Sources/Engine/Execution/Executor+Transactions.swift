@@ -56,7 +56,7 @@ extension Executor {
     func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
         readCounter()
         _ = profilingKeys(of: command, arguments) { perform(command, arguments, .none, session) }
-        if session.obstacles.contains(.tracksReads) { rememberKeys(of: command, arguments, session) }
+        if session.obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
         if obstacles.contains(.measured) { sampleKeys(of: command, arguments, session) }
         if obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
     }

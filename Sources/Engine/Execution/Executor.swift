@@ -108,7 +108,7 @@ public final class Executor {
     /// The rules for the payloads of clients.
     public var readingRules: RDBReadingRules
 
-    // Each feature keeps its state in a struct with private fields. Their methods must not call the executor, because
+    // The parts of a run are structs with private fields. Their methods must not call the executor, because
     // that could overlap with their own access.
     var clock = WorkerClock()
     var frame = RunFrame()
@@ -122,10 +122,12 @@ public final class Executor {
     var evictor: Evictor
     var maintenance = Maintenance()
     var scriptSlot = ScriptSlot()
-    var trackers = Trackers()
     var shardChannelCheck = ShardChannelCheck()
     /// The keys that clients have changed on this replica, and that may expire.
     var localKeys = LocalExpiries()
+
+    // These owners have both the state and the rules of a feature.
+    public private(set) lazy var tracker = KeyTracker(self)
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.

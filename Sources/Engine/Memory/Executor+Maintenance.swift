@@ -52,8 +52,8 @@ extension Executor {
             if core.isClusterEnabled { core.occupancy.note(partition, hasKeys: keyspace.totalCount > 0) }
             return keyspace.releaseMemory(budget: 1)
         }
-        if remembersTooManyKeys, result != .busy {
-            _ = tryWithPartitions(.only(partition)) { limitTracking(in: partition) }
+        if tracker.remembersTooManyKeys, result != .busy {
+            _ = tryWithPartitions(.only(partition)) { tracker.limitTracking(in: partition) }
         }
         return result
     }

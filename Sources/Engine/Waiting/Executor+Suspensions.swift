@@ -94,6 +94,6 @@ extension Executor {
         unwatch(session)
         leaveTransactions(session)
         endSubscriptions(of: session)
-        if session.tracking != nil { setTracking(nil, for: session) }
+        if session.tracking != nil { tracker.setTracking(nil, for: session) }
     }
 }

@@ -119,8 +119,11 @@ extension Executor {
         }
         guard wait.beginTrying() else { return false }
         call.notesAccess = wait.notesAccess
-        trackers.beginRetry(ofSession: wait.session.id)
-        defer { for (message, worker) in trackers.endRetry() { post(message, to: worker) } }
+        return tracker.retrying(for: wait.session) { runAgain(wait, isGone: isGone) }
+    }
+
+    /// Runs the command of a wait that this thread has claimed. Returns whether it has got its reply.
+    private func runAgain(_ wait: Wait, isGone: Bool) -> Bool {
         let start = core.ticks.now()
         let bytes = writingApart(version: wait.version) { () -> [UInt8]? in
             if isGone, followsRedis70 { return Array("-UNBLOCKED the stream key no longer exists\r\n".utf8) }
@@ -138,7 +141,7 @@ extension Executor {
         }
         wait.endTrying(isServed: true)
         post(.served(wait, reply: bytes, ticks: ticks), to: wait.session.worker)
-        if wait.tracksKeys { rememberKeys(of: wait.command, wait.arguments, for: wait.session.sessionAddress) }
+        if wait.tracksKeys { tracker.rememberKeys(of: wait.command, wait.arguments, for: wait.session.sessionAddress) }
         unlist(.wait(wait))
         return true
     }

@@ -44,7 +44,7 @@ final class KeyObservers: @unchecked Sendable {
                 if waits.noteAll(of: database) { executor?.call.mustHandleWaits = true }
             case .slotGone(let slot):
                 watches.breakWatches(of: nil, in: keyspace) { $0.slot == slot }
-                executor?.invalidate(slot: slot)
+                executor?.tracker.invalidate(slot: slot)
             case .flushed, .swapped: break
             }
         }

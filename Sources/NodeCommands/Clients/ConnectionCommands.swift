@@ -159,7 +159,7 @@ enum ConnectionCommands {
         }
         call.executor.endTransaction(session)
         call.executor.endSubscriptions(of: session)
-        if session.tracking != nil { call.executor.setTracking(nil, for: session) }
+        if session.tracking != nil { call.executor.tracker.setTracking(nil, for: session) }
         if let client = call.client {
             call.worker.removeMonitor(client)
             call.worker.unsubscribeFromTopology(client)

@@ -31,7 +31,7 @@ extension ClientCommands {
             return SessionAddress(worker: worker, id: id)
         }
         guard request.isOn else {
-            call.executor.setTracking(nil, for: call.session)
+            call.executor.tracker.setTracking(nil, for: call.session)
             return call.reply.ok()
         }
         if let refusal = request.refusal(having: call.session.tracking) { return call.reply.error("ERR " + refusal) }
@@ -55,7 +55,7 @@ extension ClientCommands {
         if request.options.contains(.broadcast), request.prefixes.isEmpty, !prefixes.contains([]) {
             prefixes.append([])
         }
-        executor.setTracking(Tracking(request.options, target: target, prefixes: prefixes), for: session)
+        executor.tracker.setTracking(Tracking(request.options, target: target, prefixes: prefixes), for: session)
     }
 
     private static let caching = Command(

@@ -137,7 +137,7 @@ package final class Node: @unchecked Sendable {
         executor.setKeyEvents(configuration.keyspaceEvents)
         executor.setImportMode(configuration.isImportModeOn)
         core.hotKeys.adopt(configuration, at: Clock.steadyMilliseconds())
-        executor.limitTracking(to: configuration.trackingTableMaxKeys)
+        executor.tracker.limitTracking(to: configuration.trackingTableMaxKeys)
         applyMemoryLimit(configuration, executor)
         cluster?.configurationDidChange(configuration)
         warnOfOpenBus(configuration)

@@ -4,7 +4,19 @@ internal import ApusCommands
 internal import ApusKeyspace
 internal import ApusProtocol
 
-extension Executor {
+/// Thread: the worker's.
+public final class KeyTracker {
+    @safe private unowned(unsafe) let executor: Executor
+    private let core: Core
+    private let call: Call
+    private var trackers = Trackers()
+
+    init(_ executor: Executor) {
+        self.executor = executor
+        core = executor.core
+        call = executor.call
+    }
+
     // MARK: Switching
 
     /// Switches tracking on, changes its options, or switches it off.
@@ -28,14 +40,14 @@ extension Executor {
             core.conditions.change { [broadcasts = core.broadcasts] in $0.isBroadcasting = broadcasts.prefixCount > 0 }
             // Also the next commands under the present locks.
             if isOn {
-                adopted.beginBroadcasting()
+                executor.adopted.beginBroadcasting()
                 call.isObserved = true
             }
         }
     }
 
     /// The number of clients of this worker that have switched tracking on.
-    public var trackerCount: Int { trackers.count }
+    public var clientCount: Int { trackers.count }
 
     // MARK: Remembering keys
 
@@ -44,7 +56,7 @@ extension Executor {
         guard let tracking = session.tracking else { return }
         if tracking.remembersKeys, command.flags.contains(.readonly), !command.flags.contains(.runsScript) {
             // If a script reads anything, Redis 7.0 remembers its declared keys.
-            let script = isInScript && followsRedis70 ? scriptRunner.run : nil
+            let script = executor.isInScript && executor.followsRedis70 ? executor.scriptRunner.run : nil
             let (command, arguments) = (script?.command ?? command, script?.arguments ?? arguments)
             rememberKeys(of: command, arguments, for: session.sessionAddress)
         }
@@ -53,24 +65,24 @@ extension Executor {
 
     /// Ends the effect of CLIENT CACHING. It applies to one command or transaction, even if that is refused.
     func endCaching(_ session: Session) {
-        if session.transaction == nil, !isInTransaction { session.tracking?.isCachingGiven = false }
+        if session.transaction == nil, !executor.isInTransaction { session.tracking?.isCachingGiven = false }
     }
 
     func rememberKeys(of command: Command, _ arguments: Arguments, for client: SessionAddress) {
         for index in command.allKeyPositions(in: arguments) {
             let key = core.partitions.key(arguments[index])
-            let observers = observers(of: key)
+            let observers = executor.observers(of: key)
             let isFirst = observers.tracked.isEmpty
             let name = HashableBytes(key.bytes)
             observers.tracked.insert(name, for: client, core.trackingTotals)
-            if isFirst { observersDidChange(of: observers.partition) }
-            limitTracking(in: observers, to: settings.trackedKeyLimit, sparing: name)
+            if isFirst { executor.observersDidChange(of: observers.partition) }
+            limitTracking(in: observers, to: executor.settings.trackedKeyLimit, sparing: name)
         }
     }
 
     /// Whether `tracking-table-max-keys` is exceeded.
     public var remembersTooManyKeys: Bool {
-        settings.trackedKeyLimit > 0 && core.trackingTotals.keyCount > settings.trackedKeyLimit
+        executor.settings.trackedKeyLimit > 0 && core.trackingTotals.keyCount > executor.settings.trackedKeyLimit
     }
 
     /// Forgets keys of a partition while more than `limit` are remembered in all partitions, and tells their clients.
@@ -86,7 +98,7 @@ extension Executor {
 
     /// Applies `tracking-table-max-keys` to a locked partition.
     public func limitTracking(in partition: Int) {
-        limitTracking(in: core.observers[partition], to: settings.trackedKeyLimit)
+        limitTracking(in: core.observers[partition], to: executor.settings.trackedKeyLimit)
     }
 
     /// Applies a new value of `tracking-table-max-keys`. All partitions must be locked.
@@ -98,25 +110,25 @@ extension Executor {
 
     /// Tells clients that `key` has changed. Its partition is locked.
     func trackChange(of key: Key, _ observers: KeyObservers) {
-        let changer = trackers.retryingSessionID ?? session?.id
+        let changer = trackers.retryingSessionID ?? executor.session?.id
         if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: changer) }
-        if adopted.isBroadcasting { frame.changedKeys.note(key.bytes.array, changer: changer) }
+        if executor.adopted.isBroadcasting { executor.frame.changedKeys.note(key.bytes.array, changer: changer) }
     }
 
     private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) {
         core.invalidate(key, observers, changer: changer) { message, worker in
-            if !trackers.holdBack(message, to: worker) { post(message, to: worker) }
+            if !trackers.holdBack(message, to: worker) { executor.post(message, to: worker) }
         }
-        if observers.tracked.isEmpty { observersDidChange(of: observers.partition) }
+        if observers.tracked.isEmpty { executor.observersDidChange(of: observers.partition) }
     }
 
     /// Tells the clients with BCAST about the changes since the last call.
     func broadcastChanges() {
-        guard !frame.changedKeys.isEmpty else { return }
-        let keys = frame.changedKeys.take()
+        guard !executor.frame.changedKeys.isEmpty else { return }
+        let keys = executor.frame.changedKeys.take()
         core.broadcasts.tell(keys) { invalidation, client in
-            post(
-                .performWithoutKeys { $0.push(invalidation, toTracker: client.id, isBroadcast: true) },
+            executor.post(
+                .performWithoutKeys { $0.tracker.push(invalidation, toTracker: client.id, isBroadcast: true) },
                 to: client.worker
             )
         }
@@ -125,10 +137,10 @@ extension Executor {
     /// Tells all tracking clients that all keys have changed. All partitions are locked.
     func invalidateEverything() {
         call.hold.set.forEach { core.observers[$0].tracked.removeAll(core.trackingTotals) }
-        frame.changedKeys.removeAll()
+        executor.frame.changedKeys.removeAll()
         let invalidation = Invalidation(nil)
         for worker in 0..<core.workerCount {
-            post(.performWithoutKeys { $0.pushToAllTrackers(invalidation) }, to: worker)
+            executor.post(.performWithoutKeys { $0.tracker.pushToAllTrackers(invalidation) }, to: worker)
         }
     }
 
@@ -142,6 +154,13 @@ extension Executor {
         }
     }
 
+    /// Runs a blocked command again. The invalidations that it causes follow its reply.
+    func retrying<Result>(for session: Session, _ body: () -> Result) -> Result {
+        trackers.beginRetry(ofSession: session.id)
+        defer { for (message, worker) in trackers.endRetry() { executor.post(message, to: worker) } }
+        return body()
+    }
+
     // MARK: On the client's worker
 
     private func pushToAllTrackers(_ invalidation: Invalidation) {
@@ -150,29 +169,32 @@ extension Executor {
 
     /// - Parameter isBroadcast: whether the message is for BCAST or for the default mode; nil for both. The message is
     ///   dropped if the client has changed its mode meanwhile.
-    func push(_ invalidation: Invalidation, toTracker id: Int64, isBroadcast: Bool? = nil) {
+    fileprivate func push(_ invalidation: Invalidation, toTracker id: Int64, isBroadcast: Bool? = nil) {
         guard let session = trackers[id], let tracking = session.tracking else { return }
         guard isBroadcast == nil || isBroadcast == tracking.options.contains(.broadcast) else { return }
         guard let target = tracking.target else {
-            if session.version == 3 { host.push(invalidation.push, to: session) }
+            if session.version == 3 { executor.host.push(invalidation.push, to: session) }
             return
         }
         let origin = session.sessionAddress
-        guard target.worker != index else { return redirect(invalidation, to: target.id, from: origin) }
-        core.post(.performWithoutKeys { $0.redirect(invalidation, to: target.id, from: origin) }, to: target.worker)
+        guard target.worker != executor.index else { return redirect(invalidation, to: target.id, from: origin) }
+        core.post(
+            .performWithoutKeys { $0.tracker.redirect(invalidation, to: target.id, from: origin) },
+            to: target.worker
+        )
     }
 
     private func redirect(_ invalidation: Invalidation, to id: Int64, from origin: SessionAddress) {
-        if let target = host.session(id) {
+        if let target = executor.host.session(id) {
             if target.version == 3 {
-                host.push(invalidation.push, to: target)
+                executor.host.push(invalidation.push, to: target)
             } else if target.isSubscriber {
-                host.push(invalidation.message, to: target)
+                executor.host.push(invalidation.message, to: target)
             }
-        } else if origin.worker == index {
+        } else if origin.worker == executor.index {
             noteLostTarget(of: origin.id)
         } else {
-            core.post(.performWithoutKeys { $0.noteLostTarget(of: origin.id) }, to: origin.worker)
+            core.post(.performWithoutKeys { $0.tracker.noteLostTarget(of: origin.id) }, to: origin.worker)
         }
     }
 
@@ -186,7 +208,11 @@ extension Executor {
         notice.push(2)
         notice.bulk("tracking-redir-broken")
         notice.integer(target.id)
-        host.push(PushedFrame(encoded: notice.unsent.array), to: session)
+        executor.host.push(PushedFrame(encoded: notice.unsent.array), to: session)
+    }
+
+    fileprivate func ignoresOwnChanges(_ id: Int64) -> Bool {
+        trackers[id]?.tracking?.options.contains(.noLoop) ?? false
     }
 }
 
@@ -205,29 +231,24 @@ extension Core {
             post(
                 .performWithoutKeys { executor in
                     let isOwn = client.id == changer
-                    if isOwn, executor.ignoresOwnChanges(client.id) { return }
-                    executor.push(invalidation, toTracker: client.id, isBroadcast: false)
+                    if isOwn, executor.tracker.ignoresOwnChanges(client.id) { return }
+                    executor.tracker.push(invalidation, toTracker: client.id, isBroadcast: false)
                 },
                 client.worker
             )
         }
     }
 
-    /// Tells clients that a key was evicted, or that the key or some of its fields have expired. Its partition is locked.
+    /// Tells clients that a key was evicted, or that the key or some of its fields have expired. Its partition is
+    /// locked.
     func trackRemoval(_ key: Bytes, _ observers: KeyObservers) {
         if !observers.tracked.isEmpty { invalidate(HashableBytes(key), observers, changer: nil) { post($0, to: $1) } }
         guard broadcasts.prefixCount > 0 else { return }
         broadcasts.tell([ChangedKey(bytes: key.array, changer: nil)]) { invalidation, client in
             post(
-                .performWithoutKeys { $0.push(invalidation, toTracker: client.id, isBroadcast: true) },
+                .performWithoutKeys { $0.tracker.push(invalidation, toTracker: client.id, isBroadcast: true) },
                 to: client.worker
             )
         }
-    }
-}
-
-extension Executor {
-    fileprivate func ignoresOwnChanges(_ id: Int64) -> Bool {
-        trackers[id]?.tracking?.options.contains(.noLoop) ?? false
     }
 }
