@@ -40,7 +40,7 @@ import Testing
         // The first worker has not handled the message yet when the second client subscribes.
         let executor = node.executors[1]
         Array("x".utf8).withBytes { message in
-            Array("a".utf8).withBytes { _ = executor.deliver(message, to: $0) }
+            Array("a".utf8).withBytes { _ = executor.broker.deliver(message, to: $0) }
         }
         late.say("SUBSCRIBE a")
 

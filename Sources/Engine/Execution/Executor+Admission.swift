@@ -70,7 +70,9 @@ extension Executor {
             redirect(command, session, text)
             return endRefusedCommand(session, replyMark: mark)
         }
-        if self.obstacles.contains(.congested), waitsForSubscribers(command, session) { return .postponed(.busy) }
+        if self.obstacles.contains(.congested), broker.waitsForSubscribers(command, session) {
+            return .postponed(.busy)
+        }
         if isQueued { return queue(command, arguments, session, replyMark: mark) }
         if self.obstacles.contains(.inTransit), waitsForTransit(command, arguments, session) {
             core.workspaces.noteWaitingCommand()
@@ -101,7 +103,7 @@ extension Executor {
         // ASKING applies to the next command, which can be another ASKING.
         if wasAsking, !command.traits.contains(.beginsAsking) { endAsking(session) }
         mute(session, since: command.repliesWithPushes && session.replyMode != .forbidden ? reply.mark : mark)
-        if self.obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
+        if self.obstacles.contains(.monitored) { monitors.feed(command, arguments, session) }
         return interruption
     }
 

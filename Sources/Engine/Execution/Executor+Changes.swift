@@ -64,7 +64,9 @@ extension Executor: CallHost {
         switch kind {
         case .written where !observers.hasFeatures: didWrite(key, database: database, observers)
         case .event(let event) where !observers.hasFeatures:
-            if !observers.events.isEmpty { publish(event, of: key.bytes, database: database, observers.events) }
+            if !observers.events.isEmpty {
+                keyEvents.publish(event, of: key.bytes, database: database, observers.events)
+            }
         default: report(.key(key, database: database, kind), in: observers.partition)
         }
     }

@@ -58,7 +58,7 @@ extension Executor {
         _ = profilingKeys(of: command, arguments) { perform(command, arguments, .none, session) }
         if session.obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
         if obstacles.contains(.measured) { sampleKeys(of: command, arguments, session) }
-        if obstacles.contains(.monitored) { feedMonitors(command, arguments, session) }
+        if obstacles.contains(.monitored) { monitors.feed(command, arguments, session) }
     }
 
     /// Replies with an error and returns true if the rights or the database have changed since the command was queued,

@@ -122,12 +122,12 @@ public final class Executor {
     var evictor: Evictor
     var maintenance = Maintenance()
     var scriptSlot = ScriptSlot()
-    var shardChannelCheck = ShardChannelCheck()
     /// The keys that clients have changed on this replica, and that may expire.
     var localKeys = LocalExpiries()
 
     // These owners have both the state and the rules of a feature.
     public private(set) lazy var tracker = KeyTracker(self)
+    public private(set) lazy var broker = Broker(self)
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.

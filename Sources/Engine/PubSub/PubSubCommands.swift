@@ -110,7 +110,7 @@ public enum PubSubCommands {
 
     private static func subscribe(_ call: Call, _ kind: ChannelKind) {
         for index in 1..<call.arguments.count {
-            call.executor.subscribe(call.session, to: call.arguments[index], kind)
+            call.executor.broker.subscribe(call.session, to: call.arguments[index], kind)
             call.reply.subscription(kind.subscribingWord, call.arguments[index], call.session, kind)
         }
     }
@@ -119,14 +119,14 @@ public enum PubSubCommands {
     private static func unsubscribe(_ call: Call, _ kind: ChannelKind) {
         let (session, word) = (call.session, kind.unsubscribingWord)
         for index in stride(from: 1, to: call.arguments.count, by: 1) {
-            call.executor.unsubscribe(session, from: call.arguments[index], kind)
+            call.executor.broker.unsubscribe(session, from: call.arguments[index], kind)
             call.reply.subscription(word, call.arguments[index], session, kind)
         }
         guard call.arguments.count == 1 else { return }
         let names = session.subscriptions?[kind].names ?? []
         for name in names {
             name.withBytes {
-                call.executor.unsubscribe(session, from: $0, kind)
+                call.executor.broker.unsubscribe(session, from: $0, kind)
                 call.reply.subscription(word, $0, session, kind)
             }
         }
@@ -171,7 +171,7 @@ public enum PubSubCommands {
             if call.executor.isFollowing { return call.reply.integer(0) }
             throw .text("ERR Only the nodes publish on Sentinel's channels, unless cluster-sentinel-name is empty")
         }
-        call.reply.integer(call.executor.publish(call.arguments[2], to: call.arguments[1], sharded: sharded))
+        call.reply.integer(call.executor.broker.publish(call.arguments[2], to: call.arguments[1], sharded: sharded))
     }
 
     // MARK: Inspecting

@@ -1,4 +1,4 @@
-// Makes a worker compare its shard channels with each slot map only once (`Executor.endLostSubscriptions`).
+// Makes a worker compare its shard channels with each slot map only once (`Broker.endLostSubscriptions`).
 
 internal import ApusCluster
 

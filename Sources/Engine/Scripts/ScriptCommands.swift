@@ -44,7 +44,7 @@ public enum ScriptCommands {
     private static func run(_ call: Call, _ naming: Command.ScriptNaming) throws(ScriptError) {
         let (executor, session) = (call.executor, call.session)
         // Monitors see the script before its commands.
-        if executor.obstacles.contains(.monitored) { executor.showMonitors(call.command, call.arguments, session) }
+        if executor.obstacles.contains(.monitored) { executor.monitors.show(call.command, call.arguments, session) }
         // For EVAL, and for EVALSHA with a digest of the right length, Redis checks the number of keys first.
         let checksKeysFirst = naming == .source || naming == .digest && call.arguments[1].count == 40
         let earlyCount = checksKeysFirst ? try keyCount(call, naming) : nil

@@ -93,7 +93,7 @@ extension Executor {
         session.transaction = nil
         unwatch(session)
         leaveTransactions(session)
-        endSubscriptions(of: session)
+        broker.endSubscriptions(of: session)
         if session.tracking != nil { tracker.setTracking(nil, for: session) }
     }
 }

@@ -164,7 +164,7 @@ extension Executor {
             if bytes == nil { wait.session.obstacles.insert(.killed) }
             if isWaiting(wait) { finish(wait, ticks: ticks) { reply in bytes?.withBytes { reply.append($0) } } }
         case .answer(let ticket, let part): fill(ticket, with: part)
-        case .publish(let delivery): deliver(delivery)
+        case .publish(let delivery): broker.deliver(delivery)
         case .perform(let body), .performWithoutKeys(let body): body(self)
         case .deliver: preconditionFailure("the worker must deliver bytes for a connection")
         }

@@ -89,10 +89,12 @@ final class KeyObservers: @unchecked Sendable {
     }
 
     private func publish(_ event: KeyEvent, of key: Key, database: Int) {
-        if !events.isEmpty { executor?.publish(event, of: key.bytes, database: database, events) }
+        if !events.isEmpty { executor?.keyEvents.publish(event, of: key.bytes, database: database, events) }
     }
 
     private func publish(_ name: StaticString, of key: Key, fields: [[UInt8]], database: Int) {
-        if !events.isEmpty { executor?.publish(name, of: key.bytes, fields: fields, database: database, events) }
+        if !events.isEmpty {
+            executor?.keyEvents.publish(name, of: key.bytes, fields: fields, database: database, events)
+        }
     }
 }

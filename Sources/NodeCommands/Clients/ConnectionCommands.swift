@@ -158,7 +158,7 @@ enum ConnectionCommands {
             throw .text("ERR can only reset normal client connections")
         }
         call.executor.endTransaction(session)
-        call.executor.endSubscriptions(of: session)
+        call.executor.broker.endSubscriptions(of: session)
         if session.tracking != nil { call.executor.tracker.setTracking(nil, for: session) }
         if let client = call.client {
             call.worker.removeMonitor(client)

@@ -114,7 +114,7 @@ public final class TestNode {
         core.memory.setLimit(configuration.maxMemory)
         executors[0].withPartitions(core.partitions.all) {
             for keyspace in executors[0].call.keyspaces { keyspace.apply(configuration) }
-            executors[0].setKeyEvents(configuration.keyspaceEvents)
+            executors[0].keyEvents.setKeyEvents(configuration.keyspaceEvents)
             executors[0].limitDidChange()
         }
     }

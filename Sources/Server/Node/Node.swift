@@ -134,7 +134,7 @@ package final class Node: @unchecked Sendable {
         log.adopt(configuration)
         host.configurationDidChange(configuration)
         for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
-        executor.setKeyEvents(configuration.keyspaceEvents)
+        executor.keyEvents.setKeyEvents(configuration.keyspaceEvents)
         executor.setImportMode(configuration.isImportModeOn)
         core.hotKeys.adopt(configuration, at: Clock.steadyMilliseconds())
         executor.tracker.limitTracking(to: configuration.trackingTableMaxKeys)

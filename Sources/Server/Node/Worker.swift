@@ -172,7 +172,7 @@ package final class Worker: @unchecked Sendable {
         agenda.noteHandledConditions(version: core.conditions.version)
         executor.learnConditions()  // An idle worker would otherwise join a snapshot only at its next tick.
         if core.isClusterEnabled {
-            executor.endLostSubscriptions()
+            executor.broker.endLostSubscriptions()
             updateCensus()
             gateway?.conditionsDidChange()
             if census.counts.blocked + census.counts.waitingRemoteSessions > 0 {

@@ -13,7 +13,19 @@ public import ApusCluster
 internal import ApusCommands
 public import ApusProtocol
 
-extension Executor {
+/// Thread: the worker's.
+public final class Broker {
+    @safe private unowned(unsafe) let executor: Executor
+    private let core: Core
+    private let call: Call
+    private var shardChannelCheck = ShardChannelCheck()
+
+    init(_ executor: Executor) {
+        self.executor = executor
+        core = executor.core
+        call = executor.call
+    }
+
     // MARK: Publishing
 
     /// Publishes a message: to the subscribers on this node, and to the other nodes of the cluster or the replicas.
@@ -24,8 +36,8 @@ extension Executor {
     public func publish(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
         let count = deliver(message, to: channel, sharded: sharded)
         if core.isClusterEnabled {
-            host.publishOnBus(Publication(channel: channel.array, message: message.array), sharded: sharded)
-            if host.isBusCongested { workerObstacles.setCongested(true) }
+            executor.host.publishOnBus(Publication(channel: channel.array, message: message.array), sharded: sharded)
+            if executor.host.isBusCongested { executor.workerObstacles.setCongested(true) }
         } else {
             call.propagateMessage(sharded ? "SPUBLISH" : "PUBLISH", channel, message)
         }
@@ -35,26 +47,28 @@ extension Executor {
     /// Publishes a message on this node only. Returns the number of receivers.
     @discardableResult
     func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
-        let isCopy = isReplaying && !frame.isInChange
+        let isCopy = executor.isReplaying && !executor.frame.isInChange
         let count = core.channels.publish(message, to: channel, sharded: sharded, isCopy: isCopy) {
-            post(.publish($0), to: $1)
+            executor.post(.publish($0), to: $1)
         }
-        if count > 0, core.channels.isCongested { workerObstacles.setCongested(true) }
+        if count > 0, core.channels.isCongested { executor.workerObstacles.setCongested(true) }
         return count
     }
 
     /// Whether a command must wait because it may cause messages, and too many are on their way to workers or nodes.
     func waitsForSubscribers(_ command: Command, _ session: Session) -> Bool {
-        var senders: CommandFlags = host.isBusCongested ? .mayReplicate : []
+        var senders: CommandFlags = executor.host.isBusCongested ? .mayReplicate : []
         if core.isCongested {
-            senders.formUnion(adopted.monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly])
+            senders.formUnion(
+                executor.adopted.monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly]
+            )
         }
         guard !senders.isEmpty else {
-            workerObstacles.setCongested(false)
+            executor.workerObstacles.setCongested(false)
             return false
         }
         // A worker that loads a file delivers no messages meanwhile.
-        guard !isReplaying || isFollowing else { return false }
+        guard !executor.isReplaying || executor.isFollowing else { return false }
         return !session.flags(of: command).isDisjoint(with: senders)
     }
 
@@ -67,7 +81,7 @@ extension Executor {
         let frame = delivery.content.frame()
         for subscription in delivery.list.subscriptions where subscription.start < delivery.number {
             guard !delivery.isCopy || subscription.session.gateway.role == .none else { continue }
-            if view == nil || view == subscription.session.view { host.push(frame, to: subscription.session) }
+            if view == nil || view == subscription.session.view { executor.host.push(frame, to: subscription.session) }
         }
     }
 
@@ -103,9 +117,9 @@ extension Executor {
     /// Ends the subscriptions of this worker's clients to shard channels whose slot this node has lost, and tells the
     /// clients. Called when conditions have changed.
     public func endLostSubscriptions() {
-        guard let map = adopted.publishedSlotMap, shardChannelCheck.begin(for: map) else { return }
+        guard let map = executor.adopted.publishedSlotMap, shardChannelCheck.begin(for: map) else { return }
         guard !core.channels.isEmpty else { return }
-        for list in core.channels.shardLists(of: index) {
+        for list in core.channels.shardLists(of: executor.index) {
             guard let channel = list.subscriptions.first?.channel else { continue }
             let name = channel.name.bytes
             guard !name.withBytes({ map.isMine(hashSlot(of: $0)) }) else { continue }
@@ -115,7 +129,7 @@ extension Executor {
                 let notice = ReplyBuffer(capacity: 128)
                 notice.version = session.version
                 name.withBytes { notice.subscription(ChannelKind.sharded.unsubscribingWord, $0, session, .sharded) }
-                host.push(PushedFrame(encoded: notice.unsent.array), to: session)
+                executor.host.push(PushedFrame(encoded: notice.unsent.array), to: session)
             }
         }
     }
@@ -146,7 +160,7 @@ extension Core {
             Array(channel.utf8).withBytes { channel in
                 Array(message(view).utf8).withBytes { message in
                     _ = channels.publish(message, to: channel, sharded: false, isCopy: true) { delivery, worker in
-                        post(.performWithoutKeys { $0.deliver(delivery, for: view) }, to: worker)
+                        post(.performWithoutKeys { $0.broker.deliver(delivery, for: view) }, to: worker)
                     }
                 }
             }

@@ -3,17 +3,23 @@
 public import ApusConfiguration
 internal import ApusProtocol
 
-extension Executor {
+public struct KeyEventPublisher {
+    let executor: Executor
+
     /// Publishes an event on the channel of the key and on that of the event, as far as `events` enables them. The
     /// partition of the key is locked, so the messages about the key have the order of the changes.
     func publish(_ event: KeyEvent, of key: Bytes, database: Int, _ events: KeyspaceEvents) {
         guard events.contains(event.kind.class), publishesEvents(of: key, database: database) else { return }
         let name = unsafe Bytes(base: event.name.utf8Start, count: event.name.utf8CodeUnitCount)
         if events.contains(.keyspaceChannel) {
-            (Array("__keyspace@\(database)__:".utf8) + key.array).withBytes { _ = deliver(name, to: $0) }
+            (Array("__keyspace@\(database)__:".utf8) + key.array).withBytes {
+                _ = executor.broker.deliver(name, to: $0)
+            }
         }
         if events.contains(.keyeventChannel) {
-            (Array("__keyevent@\(database)__:".utf8) + name.array).withBytes { _ = deliver(key, to: $0) }
+            (Array("__keyevent@\(database)__:".utf8) + name.array).withBytes {
+                _ = executor.broker.deliver(key, to: $0)
+            }
         }
     }
 
@@ -24,7 +30,7 @@ extension Executor {
         func counted(_ name: [UInt8]) -> [UInt8] { Array("\(name.count):".utf8) + name }
         func send(_ message: [UInt8], on kind: String, _ subject: [UInt8]) {
             let channel = Array("__\(kind)@\(database)__:".utf8) + subject
-            message.withBytes { message in channel.withBytes { _ = deliver(message, to: $0) } }
+            message.withBytes { message in channel.withBytes { _ = executor.broker.deliver(message, to: $0) } }
         }
         let (name, key) = (Array(event.description.utf8), key.array)
         let (bar, newline) = ([UInt8(ascii: "|")], UInt8(ascii: "\n"))
@@ -40,19 +46,19 @@ extension Executor {
 
     private func publishesEvents(of key: Bytes, database: Int) -> Bool {
         // The keys of a slot that is being moved here do not exist for clients yet.
-        !core.channels.isEmpty && origin.importMap == nil && !frame.isQuiet
-            && frame.foreignKeys?.isStandIn(key, in: database) != true
+        !executor.core.channels.isEmpty && executor.origin.importMap == nil && !executor.frame.isQuiet
+            && executor.frame.foreignKeys?.isStandIn(key, in: database) != true
     }
 
     /// Sets which events of keys are published. All partitions must be locked.
     public func setKeyEvents(_ events: KeyspaceEvents) {
         // Without a channel, there is nothing to publish.
         let isOn = !events.isDisjoint(with: .channels)
-        for observers in core.observers {
+        for observers in executor.core.observers {
             observers.events = isOn ? events : []
-            observersDidChange(of: observers.partition)
+            executor.observersDidChange(of: observers.partition)
         }
-        observersDidChange()
+        executor.observersDidChange()
     }
 }
 

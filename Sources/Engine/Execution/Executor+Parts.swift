@@ -1,0 +1,12 @@
+// The facts that most code needs of an executor's parts, and the rules that have no state of their own.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+
+extension Executor {
+    // MARK: Rules
+
+    public var keyEvents: KeyEventPublisher { KeyEventPublisher(executor: self) }
+    var monitors: MonitorFeed { MonitorFeed(executor: self) }
+}
