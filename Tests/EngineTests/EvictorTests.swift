@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct `An evictor` {
     @Test func `lets partitions take turns, and skips none for a preferred one`() {
-        var evictor = Evictor(partitionCount: 3)
+        var evictor = EvictionTurn(partitionCount: 3)
 
         let chosen = [nil, 2, nil, 2, nil].map { evictor.nextPartition(preferring: $0) }
 

@@ -119,7 +119,6 @@ public final class Executor {
     var meter: CommandMeter
     var incidents = IncidentLog()
     var waitingRoom = WaitingRoom()
-    var evictor: Evictor
     var maintenance = Maintenance()
     var scriptSlot = ScriptSlot()
     /// The keys that clients have changed on this replica, and that may expire.
@@ -128,6 +127,7 @@ public final class Executor {
     // These owners have both the state and the rules of a feature.
     public private(set) lazy var tracker = KeyTracker(self)
     public private(set) lazy var broker = Broker(self)
+    public private(set) lazy var evictor = Evictor(self)
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
@@ -149,7 +149,6 @@ public final class Executor {
             settings: settings,
             seed: UInt64(index)
         )
-        evictor = Evictor(partitionCount: core.partitions.count)
         call = Call(partitions: core.partitions, reply: reply, idle: core.table.all[0])
         call.connect(to: self)
     }

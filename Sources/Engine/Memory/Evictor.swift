@@ -1,40 +1,118 @@
-// The state of a worker's eviction between commands. `Executor+Eviction` locks the partitions and removes the keys.
+// Evicts keys when the process exceeds `maxmemory`: before a command runs, and in idle time.
+//
+// Memory is taken from removed values first, then from slot imports, which fail, and only then from keys.
+
+internal import ApusCommands
+internal import ApusKeyspace
 
 /// Thread: the worker's.
-struct Evictor {
-    private let partitionCount: Int
-    /// The partition from which keys are evicted next.
-    private var turn = 0
+public final class Evictor {
+    @safe private unowned(unsafe) let executor: Executor
+    private let core: Core
+    private let call: Call
+    private var turn: EvictionTurn
     /// Whether the last attempt to reclaim memory before a command has failed.
     private(set) var isExhausted = false
 
-    init(partitionCount: Int) { self.partitionCount = partitionCount }
-
-    /// Returns the partition in which to reclaim memory: `preferred`, or else the one whose turn it is.
-    mutating func nextPartition(preferring preferred: Int?) -> Int {
-        let partition = preferred ?? turn
-        if partition == turn { turn = (turn + 1) % partitionCount }
-        return partition
+    /// The result of reclaiming memory.
+    private enum Outcome {
+        case enough
+        /// The limit is exceeded, but more memory can be reclaimed: commands are not refused meanwhile.
+        case working
+        /// The limit is exceeded until a slot import has ended: commands are not refused meanwhile.
+        case waiting
+        /// The limit is exceeded, and no key can be evicted.
+        case exhausted
     }
 
-    mutating func noteAttempt(isExhausted: Bool) { self.isExhausted = isExhausted }
-}
-
-/// How many bytes the keys of the locked partitions may use before memory must be reclaimed.
-struct MemoryAllowance {
-    private var byteCount = Int.max
-
-    init() {}
-
-    /// - Parameters:
-    ///   - usedBytes: the memory of the keys in the locked partitions.
-    ///   - room: the bytes that are left below `maxmemory`; negative above it.
-    init(usedBytes: Int, room: Int, hasPartitions: Bool) {
-        let (sum, isEndless) = usedBytes.addingReportingOverflow(room)
-        byteCount = isEndless ? .max : sum
-        // Without locked partitions the allowance is compared with 0.
-        if !hasPartitions, room < 0 { byteCount = -1 }
+    init(_ executor: Executor) {
+        self.executor = executor
+        core = executor.core
+        call = executor.call
+        turn = EvictionTurn(partitionCount: core.partitions.count)
     }
 
-    func isExceeded(by usedBytes: Int) -> Bool { usedBytes > byteCount }
+    /// No partition may be locked.
+    func reclaimBeforeCommand() {
+        isExhausted = reclaim(until: core.ticks.now() &+ executor.settings.evictionTicks) == .exhausted
+    }
+
+    /// Reclaims memory in idle time, for example after `maxmemory` was lowered. No command may be running.
+    ///
+    /// - Returns: whether more can be reclaimed now.
+    public func reclaimInIdleTime() -> Bool {
+        guard executor.settings.isMemoryLimited, core.memory.room < 0 else { return false }
+        call.now = executor.unixNow
+        return reclaim(until: core.ticks.now() &+ executor.settings.evictionTicks) == .working
+    }
+
+    /// During a pause the data must not change. Redis loads all data, even if they exceed the limit. Keys must not be
+    /// evicted for staged keys, because the loading may still fail.
+    private var mayReclaim: Bool { !executor.isPaused && executor.obstacles.isDisjoint(with: [.loading, .staging]) }
+
+    /// Other threads can change the answer at any time, by beginning a pause or by freeing memory.
+    private var mustReclaim: Bool { core.memory.room < 0 && mayReclaim }
+
+    /// Frees removed values and evicts keys until the process is within its limit or the time is over. The partitions
+    /// take turns, because keys are spread evenly over them.
+    private func reclaim(until deadline: UInt64) -> Outcome {
+        guard mayReclaim else { return .enough }
+        var (room, fruitless, steps) = (Outcome.enough, PartitionSet.none, 0)
+        var wasBusy = false
+        while core.memory.room < 0 {
+            if core.memory.mayHaveImports, wasBusy || !core.memory.isFreeing, executor.host.giveUpImports() {
+                room = .waiting
+                break
+            }
+            // Partitions with removed values to free come first, so that fewer keys are evicted.
+            let partition = turn.nextPartition(preferring: wasBusy ? nil : core.memory.partitionToFree)
+            var hasFreed = false
+            let isFree = executor.tryWithPartitions(.only(partition)) {
+                guard mustReclaim else { return }
+                // Another worker may have freed this partition's removed values meanwhile, but not those of others.
+                let keyspace = call.hold.keyspace(ofSlot: partition)
+                if !wasBusy, !keyspace.holdsRemovedData, core.memory.partitionToFree != nil {
+                    hasFreed = true
+                    steps += 1
+                    return executor.publishMemory()
+                }
+                // If the node has only one partition, it stays locked for several steps.
+                repeat {
+                    hasFreed = reclaimStep(in: keyspace)
+                    executor.publishMemory()
+                    steps += 1
+                } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
+            }
+            guard mustReclaim else { break }
+            // A slow script may keep the partition for a long time, and one of this worker cannot end meanwhile.
+            wasBusy = !isFree && (executor.isStalled || !executor.adopted.slowScripts.isEmpty)
+            // A partition that is busy for a moment may have all the keys that can be evicted.
+            if hasFreed {
+                fruitless = .none
+            } else if isFree || wasBusy || !executor.settings.mayEvict {
+                fruitless.insert(partition)
+            }
+            if fruitless.count >= core.partitions.count {
+                room = .exhausted
+                break
+            }
+            if steps % 8 == 0 || !isFree, core.ticks.now() >= deadline {
+                room = executor.settings.mayEvict ? .working : .exhausted
+                break
+            }
+        }
+        core.memory.noteExceeded(room != .enough, at: executor.host.monotonicNanoseconds)
+        return room
+    }
+
+    private func reclaimStep(in keyspace: Keyspace) -> Bool {
+        if keyspace.hasRetiredKeys {
+            // Keys that exist must not be evicted for keys that were flushed.
+            executor.snapshot?.cancel()
+            keyspace.endSnapshot()
+        }
+        guard keyspace.hasGarbage else { return core.memory.mayHaveImports || keyspace.evict() }
+        _ = keyspace.collectGarbage(budget: 200)
+        return true
+    }
 }

@@ -63,7 +63,7 @@ extension CommandRun {
         }
         if work == 11 {
             executor.removeEndedRegistrations()
-            _ = executor.reclaimInIdleTime()
+            _ = executor.evictor.reclaimInIdleTime()
             node.core.forEachIdleWorkspace { _ = $0.collectReturnedBlocks(atMost: 100) }
         }
     }

@@ -123,7 +123,7 @@ extension Worker {
     /// Does unfinished work in an idle turn. Returns whether more can be done at once.
     func doIdleWork() -> Bool {
         let canContinue = !housekeeping.unfinished.isEmpty && continueMaintenance()
-        let isShort = executor.reclaimInIdleTime()
+        let isShort = executor.evictor.reclaimInIdleTime()
         if housekeeping.areWorkspacesUnfinished { maintainWorkspaces() }
         return isShort || housekeeping.areWorkspacesUnfinished || canContinue
     }
