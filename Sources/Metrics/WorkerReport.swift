@@ -37,7 +37,9 @@ package final class WorkerReport: Sendable {
         clients = worker.census.counts
         (largestInput, largestOutput) = (worker.census.largestInput, worker.census.largestOutput)
         (trackerCount, deadlineCount) = (executor.tracker.clientCount, executor.deadlineCount)
-        (localKeyCount, unfinishedExpiryCount) = (executor.localKeyCount, executor.unfinishedExpiryCount)
+        (localKeyCount, unfinishedExpiryCount) = (
+            executor.writableReplica.localKeyCount, executor.maintainer.unfinishedExpiryCount
+        )
         processorTime = needs.contains(.processorTimes) ? ProcessorTime(of: .thread) : nil
         (hits, misses) = (executor.call.hitCount, executor.call.missCount)
         slowLogCount = executor.commandLog(.slow).count
@@ -45,7 +47,7 @@ package final class WorkerReport: Sendable {
         let detail: CommandStatistics.Detail =
             needs.contains(.histograms) ? .durations : needs.contains(.commands) ? .counts : .none
         statistics = needs.contains(.statistics) ? executor.statistics.snapshot(ofEachCommand: detail) : nil
-        maintenanceSlices = needs.contains(.statistics) ? executor.maintenanceSlices : nil
+        maintenanceSlices = needs.contains(.statistics) ? executor.maintainer.maintenanceSlices : nil
         counters = worker.counters
         rates = worker.rates
         gateway = worker.gatewayFigures

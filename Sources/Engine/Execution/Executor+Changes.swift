@@ -77,7 +77,7 @@ extension Executor: CallHost {
         if !observers.watches.isEmpty { observers.watches.keyDidChange(key.bytes, database: database) }
         observers.mayServe(key, database: database)
         if adopted.isBroadcasting || !observers.tracked.isEmpty { tracker.trackChange(of: key, observers) }
-        noteLocalChange(of: key, database: database)
+        if adopted.isWritableReplica { writableReplica.noteLocalChange(of: key, database: database) }
     }
 
     @inline(never)

@@ -119,15 +119,14 @@ public final class Executor {
     var meter: CommandMeter
     var incidents = IncidentLog()
     var waitingRoom = WaitingRoom()
-    var maintenance = Maintenance()
     var scriptSlot = ScriptSlot()
-    /// The keys that clients have changed on this replica, and that may expire.
-    var localKeys = LocalExpiries()
 
     // These owners have both the state and the rules of a feature.
     public private(set) lazy var tracker = KeyTracker(self)
     public private(set) lazy var broker = Broker(self)
     public private(set) lazy var evictor = Evictor(self)
+    public private(set) lazy var maintainer = Maintainer(self)
+    public private(set) lazy var writableReplica = WritableReplica(self)
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
@@ -159,7 +158,7 @@ public final class Executor {
     /// Resets the counters of INFO.
     public func resetStatistics() {
         meter.reset()
-        maintenance.resetStatistics()
+        maintainer.resetStatistics()
         call.resetStatistics()
         core.scripts.resetStatistics()
     }

@@ -1,4 +1,4 @@
-// The deferred work of a worker, and the figures of its maintenance for INFO. `Executor+Maintenance` does the work.
+// The deferred work of a worker, and the figures of its maintenance for INFO. `Maintainer` does the work.
 
 /// Thread: the worker's.
 struct Maintenance {
@@ -19,11 +19,4 @@ struct Maintenance {
     mutating func noteSlice(ticks: UInt64) { slices.record(ticks) }
     mutating func noteUnfinishedExpiry() { unfinishedExpiryCount += 1 }
     mutating func resetStatistics() { (slices, unfinishedExpiryCount) = (LatencyHistogram(), 0) }
-}
-
-extension Executor {
-    /// The times for which the slices of maintenance have locked a partition.
-    public var maintenanceSlices: LatencyDistribution { maintenance.sliceDurations }
-    /// How often active expiry has run out of time before it was done.
-    public var unfinishedExpiryCount: Int { maintenance.unfinishedExpiryCount }
 }

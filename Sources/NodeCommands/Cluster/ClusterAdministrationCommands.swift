@@ -34,7 +34,7 @@ enum ClusterAdministrationCommands {
         guard count <= 5 else { return call.replySubcommandSyntax() }
         let (ip, port) = (arguments[2].text, arguments[3].text)
         let busPort = count == 5 ? arguments[4].text : nil
-        call.executor.updateOccupancy()  // A key that was just written counts, too.
+        call.executor.maintainer.updateOccupancy()  // A key that was just written counts, too.
         let occupancy = call.node.core.occupancy
         try call.administer { (context) throws(ClusterError) in
             context.state.handle(.holdsKeys(occupancy.hasKeys), at: context.now)

@@ -116,7 +116,7 @@ enum MigrateCommand {
                 result = reply(departure.transfer.result.failure)
             }
         }
-        guard let result else { return executor.afterNextTick { finish(departure, $0, answer: answer) } }
+        guard let result else { return executor.maintainer.afterNextTick { finish(departure, $0, answer: answer) } }
         answer(executor, result)
     }
 

@@ -54,7 +54,7 @@ final class SharedStateApplier: @unchecked Sendable {
         applyLibraries(executor)
         guard !awaitsTick, !settings.isEmpty || !libraries.isEmpty else { return }
         awaitsTick = true
-        executor.afterNextTick { [self] executor in
+        executor.maintainer.afterNextTick { [self] executor in
             awaitsTick = false
             advance(executor)
         }

@@ -35,7 +35,7 @@ extension Node {
         core.onFirstWorker { executor in
             executor.withPartitions(executor.core.partitions.all) {
                 let slots = SlotSet(executor.call.keyspaces.flatMap { $0.slotsWithKeys })
-                executor.updateOccupancy()
+                executor.maintainer.updateOccupancy()
                 guard !slots.isEmpty else { return }
                 cluster.tell { context in
                     let now = context.now
@@ -94,7 +94,7 @@ extension Node {
         var offset: Int64?
         _ = executor.withAllValues { offset = storage.changeLog.endOffset }
         guard let offset else {
-            return executor.afterNextTick { $0.worker.node.reportPausedOffset($0, report) }
+            return executor.maintainer.afterNextTick { $0.worker.node.reportPausedOffset($0, report) }
         }
         report(UInt64(clamping: offset))
     }

@@ -216,7 +216,7 @@ final class SlotExportConversation {
         let reason = PauseReason.migration(export.migration.name)
         // A long command would store its result after the pause has begun.
         guard executor.withAllValues({ executor.pause(.write, until: .max, for: reason) }) else {
-            return executor.afterNextTick { pauseWrites(for: export, $0) }
+            return executor.maintainer.afterNextTick { pauseWrites(for: export, $0) }
         }
         // The export may have ended just before the pause began.
         if export.migration.current.isFinal { executor.core.endPause(for: reason) }

@@ -123,7 +123,7 @@ extension Node {
     /// Runs `body` with all partitions locked, as soon as no long command or MIGRATE is using keys.
     private func whenAllValuesAreHere(_ executor: Executor, _ body: @escaping @Sendable (Node, Executor) -> Void) {
         guard !executor.withAllValues({ body(self, executor) }) else { return }
-        executor.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
+        executor.maintainer.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, body) }
     }
 
     /// Lets a replica take over if that is wanted, saves the data, and ends the node. Without FORCE, the node
@@ -167,7 +167,7 @@ extension Node {
             }
             // The paused clients are redirected before the save blocks the workers.
             node.core.endPause(for: .shutdown)
-            executor.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, next) }
+            executor.maintainer.afterNextTick { $0.worker.node.whenAllValuesAreHere($0, next) }
         }
     }
 

@@ -57,10 +57,10 @@ extension Worker {
         guard !node.areTicksPaused.load(ordering: .relaxed) else { return }
         if acceptor.takeRetry() { node.listeners.tokens.forEach { acceptClients(from: $0) } }
         executor.reply.clear(keeping: 64 << 10)  // A buffer that large replies have grown counts towards `maxmemory`.
-        executor.runWorkOfTick()
+        executor.maintainer.runWorkOfTick()
         checkHeldReplies()
         gateway?.tick()
-        executor.expireLocalKeys()
+        executor.writableReplica.expireLocalKeys()
         executor.sweepScripts()
         if index == 0 {
             // The pause outlasts the next tick, which may be late.
@@ -94,7 +94,7 @@ extension Worker {
             confirmToPrimary()
             checkImports()
             housekeeping.isMeasurementDue = index == 0
-            executor.noteIdleMemory(of: housekeeping.partitions)
+            executor.maintainer.noteIdleMemory(of: housekeeping.partitions)
             decideDefragmentation()
         }
         if housekeeping.isMeasurementDue { measureMemory() }
@@ -111,7 +111,7 @@ extension Worker {
     @discardableResult
     private func maintain(_ partition: Int) -> Bool {
         let (tolerance, resizes) = (11 - configuration.activeExpireEffort, configuration.isActiveRehashingOn)
-        let result = executor.maintain(partition, tolerating: tolerance, resizesTables: resizes)
+        let result = executor.maintainer.maintain(partition, tolerating: tolerance, resizesTables: resizes)
         if result == .done {
             housekeeping.unfinished.remove(partition)
         } else {
@@ -156,7 +156,9 @@ extension Worker {
         return executor.continueSnapshot(of: housekeeping.partitions, budget: budget)
     }
 
-    private func maintainWorkspaces() { housekeeping.areWorkspacesUnfinished = executor.maintainWorkspaces() }
+    private func maintainWorkspaces() {
+        housekeeping.areWorkspacesUnfinished = executor.maintainer.maintainWorkspaces()
+    }
 
     // MARK: Clients
 
@@ -234,7 +236,9 @@ extension Worker {
 
     /// Does a slice of a partition's pass. The first one only begins the pass.
     private func defragment(_ partition: Int) -> MaintenanceResult {
-        guard housekeeping.awaitingDefragmentation.contains(partition) else { return executor.defragment(partition) }
+        guard housekeeping.awaitingDefragmentation.contains(partition) else {
+            return executor.maintainer.defragment(partition)
+        }
         let isFree = executor.tryWithPartitions(.only(partition)) {
             executor.call.keyspace(ofSlot: partition).beginDefragmentation()
             housekeeping.awaitingDefragmentation.remove(partition)

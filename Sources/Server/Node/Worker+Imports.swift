@@ -169,7 +169,9 @@ extension Worker {
         }
         // The slots must not go from a node that serves them to one that answers CLUSTERDOWN, as after its start.
         if current.doesSourceServe != false, !node.slotMigrations.isClusterUp {
-            guard executor.now >= limit else { return executor.afterNextTick { $0.worker.requestPause(id, at: limit) } }
+            guard executor.now >= limit else {
+                return executor.maintainer.afterNextTick { $0.worker.requestPause(id, at: limit) }
+            }
             if current.doesSourceServe == true { return node.slotMigrations.abandonImport(current.migration, .down) }
         }
         node.slotMigrations.checkRoomLeft(by: current.migration)

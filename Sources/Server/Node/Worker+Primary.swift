@@ -23,7 +23,7 @@ extension Worker {
         executor.withPartitions(core.partitions.all) {
             let database = stream.isNew ? node.storage.loading.withLock { $0.streamDatabase } : nil
             node.storage.changeLog.follow(stream.history, at: stream.offset, snapshotDatabase: database, executor)
-            executor.updateOccupancy()
+            executor.maintainer.updateOccupancy()
         }
         if stream.isNew {
             let imports = node.storage.loading.withLock { $0.slotImports }.compactMap { SlotMigration(fact: $0) }
@@ -162,7 +162,9 @@ extension Worker {
             mustResync = status.divergence.takeResync(at: Clock.coarseMonotonicMilliseconds())
         }
         // The connection must not be closed while its commands are running.
-        if mustResync { executor.afterNextTick { [id = client.id] in $0.worker.clients[id].map($0.worker.close) } }
+        if mustResync {
+            executor.maintainer.afterNextTick { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }
+        }
         offset = min(offset, node.replication.confirmationLimit.load(ordering: .sequentiallyConsistent))
         if primaryFeed.owesConfirmation { primary.syncProgress.noteRequest(at: offset) }
         primaryFeed.didConfirm()

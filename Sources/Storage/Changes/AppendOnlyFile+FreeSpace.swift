@@ -19,7 +19,7 @@ extension AppendOnlyFile {
             let (needed, mayShrink) = estimateBase(executor)
             // A tenth is for the changes during the rewrite. A cancelled thread ends without writing.
             guard free < needed + needed / 10, !thread.wasCancelled else { return proceed(true) }
-            if mayShrink, executor.now < deadline { return executor.afterNextTick(check) }
+            if mayShrink, executor.now < deadline { return executor.maintainer.afterNextTick(check) }
             storage.log.warning("A rewrite may need \(human(needed)), but only \(human(free)) are free on the disk")
             proceed(false)
         }

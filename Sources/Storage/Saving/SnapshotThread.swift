@@ -120,7 +120,7 @@ package final class SnapshotThread: Sendable {
             // If the snapshot was just cancelled, its thread may have reset the progress already.
             storage.saveProgress.withLock { if snapshot.isOpen { $0.keyCount = keyCount } }
         }
-        if !hasBegun { executor.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
+        if !hasBegun { executor.maintainer.afterNextTick { [self] in begin(snapshot, $0, atStart) } }
     }
 
     private func makeWriter(_ header: DumpHeader, _ file: any SnapshotDestination) -> any DataWriter {

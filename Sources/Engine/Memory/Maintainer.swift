@@ -15,7 +15,26 @@ public enum MaintenanceResult {
     case busy
 }
 
-extension Executor {
+/// Thread: the worker's.
+public final class Maintainer {
+    @safe private unowned(unsafe) let executor: Executor
+    private let core: Core
+    private let call: Call
+    private var maintenance = Maintenance()
+
+    init(_ executor: Executor) {
+        self.executor = executor
+        core = executor.core
+        call = executor.call
+    }
+
+    /// The times for which the slices of maintenance have locked a partition.
+    public var maintenanceSlices: LatencyDistribution { maintenance.sliceDurations }
+    /// How often active expiry has run out of time before it was done.
+    public var unfinishedExpiryCount: Int { maintenance.unfinishedExpiryCount }
+
+    func resetStatistics() { maintenance.resetStatistics() }
+
     // Each of these budgets takes a few microseconds.
     private static let expiredBuckets = 2
     private static let expiredFields = 16
@@ -52,19 +71,19 @@ extension Executor {
             if core.isClusterEnabled { core.occupancy.note(partition, hasKeys: keyspace.totalCount > 0) }
             return keyspace.releaseMemory(budget: 1)
         }
-        if tracker.remembersTooManyKeys, result != .busy {
-            _ = tryWithPartitions(.only(partition)) { tracker.limitTracking(in: partition) }
+        if executor.tracker.remembersTooManyKeys, result != .busy {
+            _ = executor.tryWithPartitions(.only(partition)) { executor.tracker.limitTracking(in: partition) }
         }
         return result
     }
 
-    /// Lets maintenance return free memory to the kernel, as far as none was needed since the last call. The first worker
-    /// also does this for the partitions of long commands.
+    /// Lets maintenance return free memory to the kernel, as far as none was needed since the last call. The first
+    /// worker also does this for the partitions of long commands.
     public func noteIdleMemory(of partitions: [Int]) {
         for partition in partitions {
-            _ = tryWithPartitions(.only(partition)) { call.keyspace(ofSlot: partition).noteIdleMemory() }
+            _ = executor.tryWithPartitions(.only(partition)) { call.keyspace(ofSlot: partition).noteIdleMemory() }
         }
-        if index == 0 { core.forEachIdleWorkspace { $0.noteIdleMemory() } }
+        if executor.index == 0 { core.forEachIdleWorkspace { $0.noteIdleMemory() } }
     }
 
     /// Updates `Core.occupancy` at once. All partitions must be locked.
@@ -94,7 +113,7 @@ extension Executor {
     public func afterNextTick(_ body: @escaping @Sendable (Executor) -> Void) { maintenance.deferToNextTick(body) }
 
     public func runWorkOfTick() {
-        for body in maintenance.takeWorkOfTick() { body(self) }
+        for body in maintenance.takeWorkOfTick() { body(executor) }
     }
 
     /// Locks a partition, and repeats `step` until it returns false or the time is over.
@@ -102,7 +121,7 @@ extension Executor {
         let start = core.ticks.now()
         let end = start &+ core.ticks.ticks(microseconds: Self.sliceMicroseconds)
         var (hasMore, hadMore) = (false, false)
-        let isFree = tryWithPartitions(.only(partition)) {
+        let isFree = executor.tryWithPartitions(.only(partition)) {
             let keyspace = call.keyspace(ofSlot: partition)
             var (before, after) = (start, start)
             repeat {
