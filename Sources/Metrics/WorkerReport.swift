@@ -42,7 +42,7 @@ package final class WorkerReport: Sendable {
         )
         processorTime = needs.contains(.processorTimes) ? ProcessorTime(of: .thread) : nil
         (hits, misses) = (executor.call.hitCount, executor.call.missCount)
-        slowLogCount = executor.commandLog(.slow).count
+        slowLogCount = executor.logger.commandLog(.slow).count
         luaBytes = executor.luaBytes
         let detail: CommandStatistics.Detail =
             needs.contains(.histograms) ? .durations : needs.contains(.commands) ? .counts : .none

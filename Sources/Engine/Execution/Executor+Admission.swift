@@ -87,17 +87,17 @@ extension Executor {
         }
 
         let wasAsking = obstacles.contains(.asking)
-        let interruption = countingForSlot(command, arguments, session) {
+        let interruption = slotMeter.countingForSlot(command, arguments, session) {
             // Without obstacles, the checks above are too short to matter.
             if !obstacles.isEmpty { readCounter() }
             let showsExpiredKeys = obstacles.contains(.importSource) && showExpiredKeys()
             defer { if showsExpiredKeys { restoreExpiryMode() } }
-            return profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }
+            return keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }
         }
         if case .postponed = interruption { return interruption }
         if self.obstacles.contains(.measured) {
-            noteRequest(command, arguments, session)
-            sampleKeys(of: command, arguments, session)
+            logger.noteRequest(command, arguments, session)
+            keyMeter.sampleKeys(of: command, arguments, session)
         }
         if obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
         // ASKING applies to the next command, which can be another ASKING.
@@ -110,9 +110,9 @@ extension Executor {
     /// Adds a command to the session's transaction.
     private func queue(_ command: Command, _ arguments: Arguments, _ session: Session, replyMark: Int) -> Interruption?
     {
-        noteRequest(command, arguments, session)
+        logger.noteRequest(command, arguments, session)
         noteReplyWithoutData(to: command)
-        _ = countingForSlot(command, arguments, session) {
+        _ = slotMeter.countingForSlot(command, arguments, session) {
             // An aborted transaction does not need the command, and must not be redirected because of its keys.
             if session.transaction?.isAborted == false {
                 let needed =

@@ -7,6 +7,8 @@ internal import ApusKeyspace
 extension Executor {
     // MARK: Rules
 
+    public var slotMeter: SlotMeter { SlotMeter(executor: self) }
+    public var keyMeter: KeyMeter { KeyMeter(executor: self) }
     public var keyEvents: KeyEventPublisher { KeyEventPublisher(executor: self) }
     var monitors: MonitorFeed { MonitorFeed(executor: self) }
 }

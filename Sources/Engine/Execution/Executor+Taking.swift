@@ -273,7 +273,7 @@ extension Executor {
         )
         adopted.examineSlots(after: (former, wasWithoutSlots))
         if adopted.publishedSlotMap !== former {
-            forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
+            slotMeter.forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
         call.effects = recorder == nil && frame.foreignKeys == nil ? nil : call.effects ?? Effects()
         workerObstacles.replace(formerObstacles, with: adopted.obstacles, isStalled: isStalled)

@@ -55,9 +55,9 @@ extension Executor {
     /// Runs a command of a transaction or script.
     func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
         readCounter()
-        _ = profilingKeys(of: command, arguments) { perform(command, arguments, .none, session) }
+        _ = keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, .none, session) }
         if session.obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
-        if obstacles.contains(.measured) { sampleKeys(of: command, arguments, session) }
+        if obstacles.contains(.measured) { keyMeter.sampleKeys(of: command, arguments, session) }
         if obstacles.contains(.monitored) { monitors.feed(command, arguments, session) }
     }
 

@@ -102,7 +102,7 @@ public final class Executor {
             meter.adopt(settings)
             reply.limit = settings.outputByteLimit
             reply.writesAllDigits = settings.followsRedis70
-            setBatchLarge(incidents.isBatchLarge)
+            setBatchLarge(workerObstacles.isBatchLarge)
         }
     }
     /// The rules for the payloads of clients.
@@ -117,7 +117,6 @@ public final class Executor {
     var gate: PartitionGate
     var notices = PendingNotices()
     var meter: CommandMeter
-    var incidents = IncidentLog()
     var waitingRoom = WaitingRoom()
     var scriptSlot = ScriptSlot()
 
@@ -127,6 +126,7 @@ public final class Executor {
     public private(set) lazy var evictor = Evictor(self)
     public private(set) lazy var maintainer = Maintainer(self)
     public private(set) lazy var writableReplica = WritableReplica(self)
+    public private(set) lazy var logger = CommandLogger(self)
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.
@@ -184,7 +184,7 @@ public final class Executor {
                 atMost: RequestBatch.capacity
             )
             let isLarge = end &- offset > settings.largeRequestByteCount
-            if isLarge != incidents.isBatchLarge { setBatchLarge(isLarge) }
+            if isLarge != workerObstacles.isBatchLarge { setBatchLarge(isLarge) }
             defer { call.locatedKeys.removeAll() }
             if session.gateway.role == .none {
                 prepared.prepare(requests, by: core.table, call.preparedKeys)
@@ -226,13 +226,15 @@ public final class Executor {
 
     @inline(never)
     private func setBatchLarge(_ isLarge: Bool) {
-        incidents.noteBatch(isLarge: isLarge)
+        workerObstacles.noteBatch(isLarge: isLarge)
         updateMeasuring()
     }
 
     /// Sends commands on the slow path while their requests, keys or costs must be examined.
     func updateMeasuring() {
-        workerObstacles.setMeasured(incidents.isBatchLarge || settings.hotKeyPercent > 0 || adopted.isProfilingKeys)
+        workerObstacles.setMeasured(
+            workerObstacles.isBatchLarge || settings.hotKeyPercent > 0 || adopted.isProfilingKeys
+        )
     }
 
     @inline(__always)
@@ -368,7 +370,7 @@ public final class Executor {
     @inline(never)
     private func conclude(_ session: Session, since mark: Int) -> Interruption? {
         settle()
-        noteReply(call.command, call.arguments, session, byteCount: reply.mark - mark)
+        logger.noteReply(call.command, call.arguments, session, byteCount: reply.mark - mark)
         if call.mustHandleWaits, attend(session, since: mark, ticks: 0) { return .suspended }
         if reply.hasNewError { noteOutcome(session, ticks: 0, since: mark) }
         return nil
@@ -382,7 +384,7 @@ public final class Executor {
     private func settleUntimed() {
         let ticks = meter.countUntimedCalls()
         if ticks >= settings.slowTicks, let session {
-            noteSlow(call.command, call.arguments, ticks, session)
+            logger.noteSlow(call.command, call.arguments, ticks, session)
             readCounter()
         }
     }
@@ -415,7 +417,7 @@ public final class Executor {
         if reply.hasNewError || elapsed >= settings.slowTicks { noteOutcome(session, ticks: elapsed, since: mark) }
         if session.suspension != nil { return .suspended }
         if reply.mark &- mark > settings.largeReplyByteCount {
-            noteReply(call.command, call.arguments, session, byteCount: reply.mark &- mark)
+            logger.noteReply(call.command, call.arguments, session, byteCount: reply.mark &- mark)
         }
         return session.obstacles.isDisjoint(with: [.closing, .killed]) ? nil : .closes
     }
@@ -428,7 +430,7 @@ public final class Executor {
     @inline(never)
     private func noteOutcome(_ session: Session, ticks: UInt64, since mark: Int) {
         if reply.hasNewError { countFailure(of: call.command, since: mark) }
-        if ticks >= settings.slowTicks { noteSlow(call.command, call.arguments, ticks, session) }
+        if ticks >= settings.slowTicks { logger.noteSlow(call.command, call.arguments, ticks, session) }
         readCounter()
     }
 
@@ -436,7 +438,7 @@ public final class Executor {
     func countFailure(of command: Command, since mark: Int) {
         reply.hasNewError = false
         guard reply.firstByte(since: mark) == UInt8(ascii: "-") else { return }
-        if isReplaying { incidents.setFailedChange((name: command.name, reply: reply.bytes(since: mark).text)) }
+        if isReplaying { logger.noteFailedChange((name: command.name, reply: reply.bytes(since: mark).text)) }
         meter.countFailure(of: command.index)
         countError(since: mark)
     }

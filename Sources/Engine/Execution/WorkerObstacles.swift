@@ -5,6 +5,8 @@
 /// Thread: the worker's.
 struct WorkerObstacles {
     private(set) var all: Session.Obstacles = []
+    /// Whether the batch of requests may contain a large one. Only then is each request measured.
+    private(set) var isBatchLarge = false
 
     /// Replaces the obstacles that come from the conditions, and keeps the others.
     mutating func replace(_ former: Session.Obstacles, with new: Session.Obstacles, isStalled: Bool) {
@@ -13,6 +15,7 @@ struct WorkerObstacles {
         if isStalled { all.insert(.besideScript) }
     }
 
+    mutating func noteBatch(isLarge: Bool) { isBatchLarge = isLarge }
     /// Sets whether requests are measured or keys are sampled.
     mutating func setMeasured(_ isOn: Bool) { set(.measured, isOn) }
     mutating func setCountedBySlot(_ isOn: Bool) { set(.countedBySlot, isOn) }

@@ -88,14 +88,14 @@ extension Executor {
     func deliver(_ result: ReplyBuffer, of work: some LongWork) {
         let (session, command, arguments) = (work.session, work.command, work.arguments)
         meter.countCall(of: command.index, ticks: work.ticks)
-        if work.ticks >= settings.slowTicks { noteSlow(command, arguments, work.ticks, session) }
+        if work.ticks >= settings.slowTicks { logger.noteSlow(command, arguments, work.ticks, session) }
         guard work.isAwaited else { return }
 
         session.commandCount &+= 1
         reply.exchange(with: result)
         countFailure(of: command, since: 0)
-        noteReply(command, arguments, session, byteCount: reply.count)
-        countForSlot(command, arguments, ticks: work.ticks, sentByteCount: reply.count)
+        logger.noteReply(command, arguments, session, byteCount: reply.count)
+        slotMeter.countForSlot(command, arguments, ticks: work.ticks, sentByteCount: reply.count)
         resume(session)
         reply.exchange(with: result)
     }

@@ -105,15 +105,17 @@ public final class HotKeys: Sendable {
     }
 }
 
-extension Executor {
+extension KeyMeter {
     /// Counts some of the keys of a client's command that has run.
     func sampleKeys(of command: Command, _ arguments: Arguments, _ session: Session) {
-        guard settings.hotKeyPercent > 0, !isReplaying else { return }
+        guard executor.settings.hotKeyPercent > 0, !executor.isReplaying else { return }
         command.forEachKey(in: arguments) { index in
-            guard meter.drawSample(percent: settings.hotKeyPercent), command.accessesKeys else { return }
-            core.hotKeys.count(
+            guard executor.meter.drawSample(percent: executor.settings.hotKeyPercent), command.accessesKeys else {
+                return
+            }
+            executor.core.hotKeys.count(
                 LocalKey(database: session.database, bytes: arguments[index].array),
-                at: host.steadyMilliseconds
+                at: executor.host.steadyMilliseconds
             )
         }
     }

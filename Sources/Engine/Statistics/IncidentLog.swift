@@ -4,8 +4,6 @@
 struct IncidentLog {
     private var commands: [CommandLog.Kind: CommandLog] = [:]
     private var latency = LatencyMonitor()
-    /// Whether the batch of requests may contain a large one. Only then is each request measured.
-    private(set) var isBatchLarge = false
     private(set) var failedChange: FailedChange?
 
     // MARK: SLOWLOG and COMMANDLOG
@@ -18,7 +16,6 @@ struct IncidentLog {
     }
 
     mutating func removeEntries(of kind: CommandLog.Kind) { commands[kind] = nil }
-    mutating func noteBatch(isLarge: Bool) { isBatchLarge = isLarge }
 
     // MARK: LATENCY
 
@@ -38,20 +35,3 @@ struct IncidentLog {
 
 /// A command of a file or of another node that has run and failed, with its error reply.
 public typealias FailedChange = (name: String, reply: String)
-
-extension Executor {
-    /// This worker's entries of a log. The oldest comes first.
-    public func commandLog(_ kind: CommandLog.Kind) -> [CommandLog.Entry] { incidents.entries(of: kind) }
-    public func clearCommandLog(_ kind: CommandLog.Kind) { incidents.removeEntries(of: kind) }
-
-    /// This worker's delays that have reached `latency-monitor-threshold`, by their cause.
-    public var latencyEvents: [String: LatencyMonitor.Event] { incidents.delays }
-    /// Deletes an event of the latency monitor. Returns whether it existed.
-    public func resetLatencyEvent(_ name: String) -> Bool { incidents.removeDelays(of: name) }
-
-    /// Returns the last command that has run and failed while `isReplaying`, and forgets it.
-    public func takeFailedChange() -> FailedChange? {
-        defer { incidents.setFailedChange(nil) }
-        return incidents.failedChange
-    }
-}

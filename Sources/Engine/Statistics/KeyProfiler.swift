@@ -111,18 +111,21 @@ public final class KeyProfiler: Sendable {
     }
 }
 
-extension Executor {
+/// Charges the commands of a worker to their keys.
+public struct KeyMeter {
+    let executor: Executor
+
     /// Replaces the last profile by a new one. Returns false if one is still running.
     public func startKeyProfile(_ options: KeyProfile.Options, _ start: KeyProfile.Start) -> Bool {
         defer { publishProfiling() }
-        return core.keyProfiler.replace(by: KeyProfile(options, start), at: start.steadyMilliseconds)
+        return executor.core.keyProfiler.replace(by: KeyProfile(options, start), at: start.steadyMilliseconds)
     }
 
     /// Returns false if no profile is running.
     public func stopKeyProfile() -> Bool {
         defer { publishProfiling() }
-        let now = host.steadyMilliseconds
-        return core.keyProfiler.state.withLock { profile in
+        let now = executor.host.steadyMilliseconds
+        return executor.core.keyProfiler.state.withLock { profile in
             guard profile?.isActive(at: now) == true else { return false }
             profile?.end = now
             return true
@@ -133,11 +136,16 @@ extension Executor {
     /// keys that it declares.
     @inline(__always)
     func profilingKeys(of command: Command, _ arguments: Arguments, _ body: () -> Interruption?) -> Interruption? {
-        let (mark, start) = (reply.mark, meter.lastReading)
+        let (mark, start) = (executor.reply.mark, executor.meter.lastReading)
         let interruption = body()
-        guard adopted.isProfilingKeys, !isInScript else { return interruption }
+        guard executor.adopted.isProfilingKeys, !executor.isInScript else { return interruption }
         if case .postponed = interruption { return interruption }  // It has not run yet.
-        addToProfile(command, arguments, ticks: meter.lastReading.since(start), replyByteCount: reply.mark &- mark)
+        addToProfile(
+            command,
+            arguments,
+            ticks: executor.meter.lastReading.since(start),
+            replyByteCount: executor.reply.mark &- mark
+        )
         return interruption
     }
 
@@ -147,11 +155,13 @@ extension Executor {
         var keys: [Bytes] = []
         command.forEachKey(in: arguments) { keys.append(arguments[$0]) }
         guard !keys.isEmpty else { return }
-        let byteCount = Self.requestByteCount(arguments) + max(0, replyByteCount)
-        let (cost, now) = (KeyProfile.Cost(ticks: ticks, byteCount: UInt64(byteCount)), host.steadyMilliseconds)
-        let isActive = core.keyProfiler.state.withLock { profile in
+        let byteCount = arguments.requestByteCount + max(0, replyByteCount)
+        let (cost, now) = (
+            KeyProfile.Cost(ticks: ticks, byteCount: UInt64(byteCount)), executor.host.steadyMilliseconds
+        )
+        let isActive = executor.core.keyProfiler.state.withLock { profile in
             guard profile?.isActive(at: now) == true, let ratio = profile?.options.sampleRatio else { return false }
-            profile?.add(cost, keys: keys, isSampled: meter.drawSample(oneOf: ratio))
+            profile?.add(cost, keys: keys, isSampled: executor.meter.drawSample(oneOf: ratio))
             return true
         }
         if !isActive { publishProfiling() }
@@ -160,12 +170,12 @@ extension Executor {
     /// Tells all workers whether a profile is running. The state is read under the lock of the conditions, so the last
     /// of several publications is right.
     private func publishProfiling() {
-        let (profiler, now) = (core.keyProfiler, host.steadyMilliseconds)
-        let isOn = core.conditions.change { conditions in
+        let (profiler, now) = (executor.core.keyProfiler, executor.host.steadyMilliseconds)
+        let isOn = executor.core.conditions.change { conditions in
             conditions.isProfilingKeys = profiler.isActive(at: now) == true
             return conditions.isProfilingKeys
         }
-        adopted.setProfilingKeys(isOn)
-        updateMeasuring()
+        executor.adopted.setProfilingKeys(isOn)
+        executor.updateMeasuring()
     }
 }

@@ -41,7 +41,10 @@ public final class SlotStatistics {
     func reset() { unsafe counts.update(repeating: Counts(), count: slotCount) }
 }
 
-extension Executor {
+/// Charges the commands of a worker to their slots.
+public struct SlotMeter {
+    let executor: Executor
+
     /// Runs `body`, which performs or queues `command`, and adds its costs to the slot of the command's keys. If it
     /// names no key, the costs go to the slot that its script has used.
     func countingForSlot(
@@ -50,27 +53,27 @@ extension Executor {
         _ session: Session,
         _ body: () -> Interruption?
     ) -> Interruption? {
-        guard let statistics = meter.slots else { return body() }
+        guard let statistics = executor.meter.slots else { return body() }
         let declaredSlot = slot(of: command, arguments, session)
-        let (mark, ticks) = (reply.mark, meter.statistics[command.index].ticks)
+        let (mark, ticks) = (executor.reply.mark, executor.meter.statistics[command.index].ticks)
         // MULTI has no key, so its size is added to that of EXEC.
-        let received = Self.requestByteCount(arguments) + (command.runsTransaction ? Self.multiByteCount : 0)
+        let received = arguments.requestByteCount + (command.runsTransaction ? Self.multiByteCount : 0)
 
-        frame.scriptedSlot = nil
+        executor.frame.scriptedSlot = nil
         let interruption = body()
         if case .postponed = interruption { return interruption }  // It has not run yet.
-        guard let slot = declaredSlot ?? frame.scriptedSlot else { return interruption }
+        guard let slot = declaredSlot ?? executor.frame.scriptedSlot else { return interruption }
         let isQueued = session.transaction != nil
-        statistics[slot].ticks &+= meter.statistics[command.index].ticks.since(ticks)
+        statistics[slot].ticks &+= executor.meter.statistics[command.index].ticks.since(ticks)
         statistics[slot].receivedBytes += Int64(received)
-        if !isQueued { statistics[slot].sentBytes += Int64(reply.mark - mark) }
+        if !isQueued { statistics[slot].sentBytes += Int64(executor.reply.mark - mark) }
         return interruption
     }
 
     /// Adds the costs of a command that was suspended and now ends with `byteCount` bytes of reply. Its request was
     /// counted when it arrived.
     func countForSlot(_ command: Command, _ arguments: Arguments, ticks: UInt64, sentByteCount byteCount: Int) {
-        guard let statistics = meter.slots, let slot = slot(of: command, arguments) else { return }
+        guard let statistics = executor.meter.slots, let slot = slot(of: command, arguments) else { return }
         statistics[slot].ticks &+= ticks
         statistics[slot].sentBytes += Int64(byteCount)
     }
@@ -91,31 +94,33 @@ extension Executor {
         return slot
     }
 
-    /// The size of the request in bytes, encoded as a RESP array.
-    static func requestByteCount(_ arguments: Arguments) -> Int {
-        var count = 1 + integerTextByteCount(Int64(arguments.count)) + 2
-        for index in 0..<arguments.count {
-            count += 1 + integerTextByteCount(Int64(arguments[index].count)) + 2 + arguments[index].count + 2
-        }
-        return count
-    }
-
     /// Starts counting, or stops and deletes the counts.
     public func setSlotStatistics(isOn: Bool) {
-        meter.setCountsBySlot(isOn)
-        workerObstacles.setCountedBySlot(isOn)
+        executor.meter.setCountsBySlot(isOn)
+        executor.workerObstacles.setCountedBySlot(isOn)
     }
 
     /// This worker's counts for a slot. They are zero while `cluster-slot-stats-enabled` is off.
     public func counts(ofSlot slot: Int) -> SlotStatistics.Counts {
-        meter.slots?[slot] ?? SlotStatistics.Counts()
+        executor.meter.slots?[slot] ?? SlotStatistics.Counts()
     }
 
     /// Deletes the counts of slots that this node has gained or lost.
     func forgetStatisticsOfMovedSlots(from former: SlotMap?, to map: SlotMap?) {
-        guard let slotStatistics = meter.slots, let former, let map else { return }
+        guard let slotStatistics = executor.meter.slots, let former, let map else { return }
         for slot in 0..<slotCount where former.isMine(slot) != map.isMine(slot) {
             slotStatistics[slot] = SlotStatistics.Counts()
         }
+    }
+}
+
+extension Arguments {
+    /// The size of the request in bytes, encoded as a RESP array.
+    var requestByteCount: Int {
+        var total = 1 + integerTextByteCount(Int64(count)) + 2
+        for index in 0..<count {
+            total += 1 + integerTextByteCount(Int64(self[index].count)) + 2 + self[index].count + 2
+        }
+        return total
     }
 }

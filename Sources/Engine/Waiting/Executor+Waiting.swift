@@ -182,12 +182,12 @@ extension Executor {
         let total = wait.ticks &+ ticks
         session.commandCount &+= 1
         meter.countCall(of: wait.command.index, ticks: total)
-        if total >= settings.slowTicks { noteSlow(wait.command, wait.arguments, total, session) }
+        if total >= settings.slowTicks { logger.noteSlow(wait.command, wait.arguments, total, session) }
         writingApart(version: session.version) {
             write(reply)
             countFailure(of: wait.command, since: 0)
-            noteReply(wait.command, wait.arguments, session, byteCount: reply.count)
-            countForSlot(wait.command, wait.arguments, ticks: total, sentByteCount: reply.count)
+            logger.noteReply(wait.command, wait.arguments, session, byteCount: reply.count)
+            slotMeter.countForSlot(wait.command, wait.arguments, ticks: total, sentByteCount: reply.count)
             resume(session)
         }
     }

@@ -56,7 +56,7 @@ enum SlotStatsCommand {
         }
         let ticks = call.executor.core.ticks
         call.askWorkers { worker in
-            mine.map { worker.executor.counts(ofSlot: $0) }
+            mine.map { worker.executor.slotMeter.counts(ofSlot: $0) }
         } _: { costs, reply in
             var rows = mine.indices.map { index in
                 SlotReport.row(mine[index], keyCount: keyCounts[index], costs.map { $0[index] }, ticks)

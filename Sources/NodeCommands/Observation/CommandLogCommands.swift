@@ -71,7 +71,7 @@ enum CommandLogCommands {
     static func show(_ kind: CommandLog.Kind, limit: Int64, _ call: Call) {
         let most = min(limit < 0 ? .max : Int(limit), kind.length(in: call.configuration))
         call.askWorkers {
-            $0.executor.commandLog(kind)
+            $0.executor.logger.commandLog(kind)
         } _: { entries, reply in
             write(Array(entries.joined().sorted { $0.number > $1.number }.prefix(most)), to: reply)
         }
@@ -80,7 +80,7 @@ enum CommandLogCommands {
     static func count(_ kind: CommandLog.Kind, _ call: Call) {
         let most = kind.length(in: call.configuration)
         call.askWorkers {
-            $0.executor.commandLog(kind).count
+            $0.executor.logger.commandLog(kind).count
         } _: { counts, reply in
             reply.integer(min(counts.reduce(0, +), most))
         }
@@ -88,7 +88,7 @@ enum CommandLogCommands {
 
     static func clear(_ kind: CommandLog.Kind, _ call: Call) {
         call.askWorkers {
-            $0.executor.clearCommandLog(kind)
+            $0.executor.logger.clearCommandLog(kind)
         } _: { _, reply in
             reply.ok()
         }

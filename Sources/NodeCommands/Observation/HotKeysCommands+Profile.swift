@@ -31,7 +31,7 @@ extension HotKeysCommands {
         }
         let seconds = (user: used.userSeconds, system: used.systemSeconds)
         let start = KeyProfile.Start(steadyMilliseconds: now, unixMilliseconds: call.now, seconds: seconds)
-        guard call.executor.startKeyProfile(options, start) else { throw inProgress }
+        guard call.executor.keyMeter.startKeyProfile(options, start) else { throw inProgress }
         call.reply.ok()
     }
 
@@ -45,7 +45,7 @@ extension HotKeysCommands {
         tips: ["request_policy:special"],
         scope: .nothing
     ) { call throws(CommandError) in
-        if call.executor.stopKeyProfile() { call.reply.ok() } else { call.reply.null() }
+        if call.executor.keyMeter.stopKeyProfile() { call.reply.ok() } else { call.reply.null() }
     }
 
     /// Replies with an array of one map, so that a client can join the replies of several nodes.

@@ -175,8 +175,8 @@ enum ObservationCommands {
     ) { call throws(CommandError) in
         let names = call.arguments.from(2).arrays.map(\.text)
         call.askWorkers { worker in
-            let known = names.isEmpty ? Array(worker.executor.latencyEvents.keys) : names
-            return known.filter { worker.executor.resetLatencyEvent($0) }
+            let known = names.isEmpty ? Array(worker.executor.logger.latencyEvents.keys) : names
+            return known.filter { worker.executor.logger.resetLatencyEvent($0) }
         } _: { forgotten, reply in
             reply.integer(Set(forgotten.joined()).count)
         }
@@ -267,7 +267,7 @@ enum ObservationCommands {
         _ write: @escaping ([String: LatencyMonitor.Event], ReplyBuffer) -> Void
     ) {
         call.askWorkers {
-            $0.executor.latencyEvents
+            $0.executor.logger.latencyEvents
         } _: { parts, reply in
             var all: [String: LatencyMonitor.Event] = [:]
             for events in parts {

@@ -110,7 +110,9 @@ extension CommandRun {
         configuration.protoMaxBulkLength = 1 << 30
         configuration.clientOutputBufferLimits = OutputBufferLimits()
         copy?.node.configure { $0 = configuration }
-        for executor in node.executors { executor.setSlotStatistics(isOn: isCluster && calls.happens(oneIn: 2)) }
+        for executor in node.executors {
+            executor.slotMeter.setSlotStatistics(isOn: isCluster && calls.happens(oneIn: 2))
+        }
     }
 
     // MARK: The cluster

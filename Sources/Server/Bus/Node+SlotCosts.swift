@@ -34,9 +34,9 @@ extension Node {
     }
 
     private func countTicks() -> [Double] {
-        let before = ticksBySlot { $0.executor.setSlotStatistics(isOn: true) }
+        let before = ticksBySlot { $0.executor.slotMeter.setSlotStatistics(isOn: true) }
         for _ in 0..<Self.countingSeconds * 10 where !lifecycle.hasEnded { usleep(100_000) }
-        let after = ticksBySlot { $0.executor.setSlotStatistics(isOn: $0.configuration.areSlotStatisticsOn) }
+        let after = ticksBySlot { $0.executor.slotMeter.setSlotStatistics(isOn: $0.configuration.areSlotStatisticsOn) }
         return zip(before, after).map { max(0, $1 - $0) }
     }
 
@@ -45,7 +45,7 @@ extension Node {
         workers.indices.reduce([Double](repeating: 0, count: slotCount)) { sums, index in
             let counts = core.onWorker(index) { executor in
                 defer { next(executor.worker) }
-                return (0..<slotCount).map { Double(executor.counts(ofSlot: $0).ticks) }
+                return (0..<slotCount).map { Double(executor.slotMeter.counts(ofSlot: $0).ticks) }
             }
             return zip(sums, counts).map(+)
         }

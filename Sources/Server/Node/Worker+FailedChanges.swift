@@ -16,7 +16,7 @@ extension Worker {
     /// - Parameter link: the link to the primary; nil for the file.
     func changeDidFail(of link: PrimaryLink?) {
         let isFromPrimary = link != nil
-        let failedChange = executor.takeFailedChange()
+        let failedChange = executor.logger.takeFailedChange()
         // The executor also counts errors that a script catches, and those of other clients during a slow script.
         let lines = executor.reply.unsent.array.split(separator: UInt8(ascii: "\n"))
         let errorCount = lines.count { $0.first == UInt8(ascii: "-") }

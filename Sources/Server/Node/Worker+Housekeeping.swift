@@ -262,7 +262,7 @@ extension Worker {
                 if result == .busy { break }
             }
             housekeeping.defragmenter.noteSpent(now - start)
-            executor.noteStall("active-defrag-cycle", microseconds: (now - start) / 1000)
+            executor.logger.noteStall("active-defrag-cycle", microseconds: (now - start) / 1000)
             guard !housekeeping.defragmenting.isEmpty else {
                 endDefragmentation(at: now)
                 return .max
@@ -292,7 +292,7 @@ extension Worker {
         housekeeping.defragmenter.policy = DefragmentationPolicy(new, workerCount: core.workerCount)
         replyGate.adopt(new)
         swap(&configuration, &new)  // An assignment would copy `new`.
-        executor.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
+        executor.slotMeter.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         gateway?.settings = configuration.gateway
         if configuration.debugCommandPermission != permission {
             for client in clients.all {
