@@ -53,7 +53,7 @@ extension Forwarder {
     private func mayForward(_ request: ParsedRequest) -> Bool {
         let (command, arguments) = (request.command, request.arguments)
         return command.arity.allows(arguments.count) && !command.flags.contains(.protected)
-            && (session.obstacles.isEmpty || gateway.executor.isAllowed(command, arguments, session))
+            && (session.obstacles.isEmpty || gateway.executor.access.isAllowed(command, arguments, session))
     }
 
     private func beginSingle(_ request: ParsedRequest) -> Int {

@@ -22,7 +22,8 @@ extension Executor {
             return refuse(session) { Call.refuseSubcommand(in: arguments, of: command, $0) }
         }
         if let refusal = refusal(of: command, session, obstacles) { return refuse(command, session, refusal) }
-        if obstacles.contains(.restricted), let refusal = accessRefusal(of: command, arguments, session, in: .toplevel)
+        if obstacles.contains(.restricted),
+            let refusal = access.accessRefusal(of: command, arguments, session, in: .toplevel)
         {
             return refuse(command, session, refusal)
         }
@@ -37,7 +38,7 @@ extension Executor {
         // The node that runs the transaction makes the other checks at EXEC.
         if isQueued, session.gateway.role != .none { return queue(command, arguments, session, replyMark: mark) }
         if isQueued {
-            if let slotMap, let refusal = redirection(of: command, arguments, session, by: slotMap)?.text {
+            if let slotMap, let refusal = routing.redirection(of: command, arguments, session, by: slotMap)?.text {
                 noteReplyWithoutData(to: command)
                 redirect(command, session, refusal)
                 mute(session, since: mark)
@@ -119,7 +120,7 @@ extension Executor {
                     isForGateway
                     ? reachablePartitions(of: command, arguments, session) : partitions(of: command, arguments, session)
                 session.transaction?.append(command, arguments, session.flags(of: command), needed)
-                if session.obstacles.contains(.restricted) { noteQueuedSelect(command, arguments, session) }
+                if session.obstacles.contains(.restricted) { access.noteQueuedSelect(command, arguments, session) }
             }
             reply.append("+QUEUED\r\n")
             return nil

@@ -135,4 +135,6 @@ extension Executor: CallHost {
         }
         return count
     }
+
+    public var mayReadAllKeys: Bool { access.mayReadAllKeys }
 }

@@ -9,6 +9,9 @@ extension Executor {
 
     public var slotMeter: SlotMeter { SlotMeter(executor: self) }
     public var keyMeter: KeyMeter { KeyMeter(executor: self) }
+    public var access: AccessControl { AccessControl(executor: self) }
+    var routing: SlotRouting { SlotRouting(executor: self) }
+    public var libraries: LibraryInstaller { LibraryInstaller(executor: self) }
     public var keyEvents: KeyEventPublisher { KeyEventPublisher(executor: self) }
     var monitors: MonitorFeed { MonitorFeed(executor: self) }
 }

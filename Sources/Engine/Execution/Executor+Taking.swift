@@ -88,12 +88,12 @@ extension Executor {
         {
             return .taken
         }
-        if slotMap.hasWaitingSlots, let first = routedKeys(of: command, arguments, session).first,
+        if slotMap.hasWaitingSlots, let first = routing.routedKeys(of: command, arguments, session).first,
             slotMap.waitsForHandOver(first.key.slot)
         {
             return .busy
         }
-        guard let refusal = redirection(of: command, arguments, session, by: slotMap) else { return .taken }
+        guard let refusal = routing.redirection(of: command, arguments, session, by: slotMap) else { return .taken }
         if !refusal.showsMissingKeys { noteReplyWithoutData(to: command) }
         redirect(command, session, refusal.text)
         return .refused
@@ -291,21 +291,6 @@ extension Executor {
 
 // MARK: - Cluster redirections
 
-/// The reason why this node does not serve the keys of a command.
-struct Redirection {
-    /// Nil if the keys are in different slots.
-    let route: Route?
-    let text: String
-
-    /// Whether the client learns that a key is not here, as with ASK.
-    var showsMissingKeys: Bool {
-        switch route {
-        case .ask, .tryAgain: true
-        default: false
-        }
-    }
-}
-
 extension Executor {
     /// Whether a command may use keys of several slots. Those of a file or of the primary always may, because they can
     /// have run with `cluster-allow-cross-slot`.
@@ -316,53 +301,6 @@ extension Executor {
         guard isClusterEnabled else { return true }
         let hasAllKeys = isForGateway ? slotMap?.ownsAllSlots == true : allowsCrossSlot
         return hasAllKeys && call.hold.set.isSuperset(of: core.partitions.all)
-    }
-
-    /// Returns the redirection or error for a command whose keys this node does not serve. Returns nil if it serves
-    /// them, or if the command has no keys.
-    func redirection(
-        of command: Command,
-        _ arguments: Arguments,
-        _ session: Session,
-        by map: SlotMap
-    ) -> Redirection? {
-        if map.singleShard.servesAllKeys { return nil }
-        let keys = routedKeys(of: command, arguments, session)
-        guard let slot = keys.first?.key.slot else { return nil }
-        if keys.allSatisfy({ $0.key.slot == slot }) { return redirection(of: command, on: keys, session, by: map) }
-        guard map.singleShard.allowsCrossSlot || session.gateway.role != .none else {
-            return Redirection(route: nil, text: SlotMap.crossSlotError)
-        }
-        for key in keys {
-            if let redirection = redirection(of: command, on: [key], session, by: map) { return redirection }
-        }
-        return nil
-    }
-
-    /// - Parameter keys: at least one, all in the same slot.
-    func redirection(of command: Command, on keys: [RoutedKey], _ session: Session, by map: SlotMap)
-        -> Redirection?
-    {
-        let slot = keys[0].key.slot
-        var traits: RequestTraits = []
-        let flags = session.flags(of: command)
-        if flags.contains(.write) { traits.insert(.write) }
-        if session.isReadOnly { traits.insert(.readOnlyClient) }
-        if flags.contains(.pubsub) { traits.insert(.shardPubSub) }
-        if session.obstacles.contains(.asking) || session.gateway.options.isAsking || command.flags.contains(.asking) {
-            traits.insert(.asking)
-        }
-        if command.traits.contains(.migratesKeys) { traits.insert(.migrate) }
-        // Queued commands may create and delete keys before EXEC, which checks all of them.
-        let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
-        let route = map.route(slot, traits) {
-            isQueued ? KeyPresence(distinctCount: keys.count, missingCount: 0) : presence(of: keys)
-        }
-        if route == .handOver, isQueued { return nil }
-        // While a slot moves, the key in the other database may be on either node.
-        let isSplit = route == .here && !map.servesHere(slot) && !isQueued && keys.contains(where: \.changesDatabase)
-        let final = isSplit ? .tryAgain : route
-        return map.errorText(final, slot: slot, for: session.view).map { Redirection(route: final, text: $0) }
     }
 
     /// Replies to a command whose keys this node does not serve.

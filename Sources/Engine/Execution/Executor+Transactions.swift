@@ -64,7 +64,8 @@ extension Executor {
     /// Replies with an error and returns true if the rights or the database have changed since the command was queued,
     /// and it is forbidden now.
     private func refuseIfForbidden(_ queued: Transaction.Queued, _ session: Session) -> Bool {
-        guard let refusal = accessRefusal(of: queued.command, queued.arguments.arguments, session, in: .multi) else {
+        guard let refusal = access.accessRefusal(of: queued.command, queued.arguments.arguments, session, in: .multi)
+        else {
             return false
         }
         let mark = reply.mark
@@ -77,7 +78,7 @@ extension Executor {
         guard let slotMap else { return nil }
         var isLost = false
         command.forEachKey(in: arguments) { isLost = isLost || !slotMap.isMine(hashSlot(of: arguments[$0])) }
-        return isLost ? redirection(of: command, arguments, session, by: slotMap)?.text : nil
+        return isLost ? routing.redirection(of: command, arguments, session, by: slotMap)?.text : nil
     }
 
     /// Makes other clients wait for all keys of the transaction, so that they do not see a part of its changes.

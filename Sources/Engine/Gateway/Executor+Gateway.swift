@@ -113,7 +113,7 @@ extension Executor {
         }
         if command.routing == .cursor { return examine(PortableCursor(arguments[1]), of: command, session, by: map) }
 
-        var keys = routedKeys(of: command, arguments, session)
+        var keys = routing.routedKeys(of: command, arguments, session)
         let watched = command.runsTransaction ? session.watchedKeys.map { $0.bytes.withBytes { hashSlot(of: $0) } } : []
         if map.hasWaitingSlots, (keys.map(\.key.slot) + watched).contains(where: map.waitsForHandOver) { return .busy }
         // A change of a watched key may have happened elsewhere.
@@ -123,7 +123,7 @@ extension Executor {
         if keys.isEmpty, map.health == .fail { return turnAway(command, session, redirect(.down, slot: 0, map)) }
         keys.removeAll { map.servesHere($0.key.slot) }
         for (slot, keys) in Dictionary(grouping: keys, by: \.key.slot).sorted(by: { $0.key < $1.key }) {
-            guard let route = redirection(of: command, on: keys, session, by: map)?.route else { continue }
+            guard let route = routing.redirection(of: command, on: keys, session, by: map)?.route else { continue }
             return turnAway(command, session, redirect(route, slot: slot, map))
         }
         return .taken
@@ -142,7 +142,8 @@ extension Executor {
     private func movedRedirect(of command: Command, _ arguments: Arguments, _ session: Session, _ map: SlotMap)
         -> Redirect
     {
-        guard let slot = routedKeys(of: command, arguments, session).first?.key.slot, let owner = map.owner(of: slot)
+        guard let slot = routing.routedKeys(of: command, arguments, session).first?.key.slot,
+            let owner = map.owner(of: slot)
         else { return Redirect(.unavailable, "its node is a replica") }
         return redirect(.moved(owner), slot: slot, map)
     }

@@ -31,7 +31,7 @@ extension ScriptRunner: ScriptHost {
 
     func permitsForScript(_ arguments: Arguments) -> Bool? {
         guard let command = command(for: arguments), command.arity.allows(arguments.count) else { return nil }
-        return executor.isAllowed(command, arguments, session)
+        return executor.access.isAllowed(command, arguments, session)
     }
 
     func recordScript(inFile: Bool, forReplicas: Bool) {
@@ -68,7 +68,7 @@ extension ScriptRunner: ScriptHost {
             return "ERR Can not execute the command on a stale replica"
         }
         if session.obstacles.contains(.restricted),
-            let refusal = executor.accessRefusal(of: command, arguments, session, in: .lua)
+            let refusal = executor.access.accessRefusal(of: command, arguments, session, in: .lua)
         {
             return refusal
         }
@@ -140,7 +140,7 @@ extension ScriptRunner: ScriptHost {
         let isAdmitted =
             isOwnSlot && (map.servesHere(slot) || !map.isMine(slot) || mustFinish)
             || mustFinish && executor.allowsCrossSlot
-        if !isAdmitted, let redirection = executor.redirection(of: command, arguments, session, by: map) {
+        if !isAdmitted, let redirection = executor.routing.redirection(of: command, arguments, session, by: map) {
             return refusal(for: redirection)
         }
         if present.slot == nil { run?.slot = slot }

@@ -265,21 +265,4 @@ extension Executor {
     /// Frees the code of removed scripts and libraries. Called at each tick.
     public func sweepScripts() { scriptRunner.sweep() }
 
-    /// Adds a library of a file that is being loaded, or replaces the one with its name.
-    ///
-    /// - Parameter isStaged: whether the file is loaded beside the present data.
-    /// - Returns: the reason why the library is refused; nil if it was added.
-    public func restoreLibrary(_ source: [UInt8], isStaged: Bool) -> String? {
-        do throws(ScriptError) {
-            let library = try source.withBytes { source throws(ScriptError) in
-                try scriptRunner.loadLibrary(source, isKnown: true)
-            }
-            try core.scripts.changeLibraries(isStaged: isStaged) { all throws(ScriptError) in
-                try all.insert(library)
-            }
-            return nil
-        } catch {
-            return error.text
-        }
-    }
 }

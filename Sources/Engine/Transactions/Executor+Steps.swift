@@ -124,7 +124,7 @@ extension Executor {
         defer { call.database = session.database }
         for (command, item) in work.commands + work.checks {
             call.database = item.database
-            if let refusal = accessRefusal(of: command, item.words.arguments, session, in: .toplevel) {
+            if let refusal = access.accessRefusal(of: command, item.words.arguments, session, in: .toplevel) {
                 throw .answer(.refused(refusal))
             }
             guard let refusal = adopted.refusal(of: command, session) else { continue }

@@ -46,7 +46,7 @@ enum ConnectionCommands {
     /// Authenticates the client, or throws WRONGPASS.
     private static func authenticate(_ call: Call, user name: [UInt8], password: Bytes) throws(CommandError) {
         guard let user = call.node.user(named: name), user.accepts(password.array) else {
-            call.executor.logDenial("auth", of: call.arguments[0].array, userName: name, call.session)
+            call.executor.access.logDenial("auth", of: call.arguments[0].array, userName: name, call.session)
             throw .text("WRONGPASS invalid username-password pair or user is disabled.")
         }
         call.session.setUser(user, isAuthenticated: true)

@@ -85,9 +85,9 @@ enum MigrationTaskCommands {
         let isKnown = InternalSecret(secret.array).map(known.contains) ?? false
         let hasRight =
             !session.obstacles.contains(.unauthenticated)
-            && call.executor.isAllowed(AtomicMigrationCommands.syncSlots, call.arguments, session)
+            && call.executor.access.isAllowed(AtomicMigrationCommands.syncSlots, call.arguments, session)
         if isKnown, hasRight || call.configuration.migrationTasks.trustsInternalSecret { return try leaveWorker(call) }
-        call.executor.logDenial("auth", of: call.arguments[0].array, userName: call.arguments[1].array, session)
+        call.executor.access.logDenial("auth", of: call.arguments[0].array, userName: call.arguments[1].array, session)
         guard isKnown else { throw .text("WRONGPASS invalid internal password") }
         throw .text("NOPERM The internal secret replaces a password only with cluster-trust-internal-secret yes")
     }

@@ -33,7 +33,7 @@ enum EverywhereCommand {
         guard let command = call.node.core.table.command(for: inner), SharedChange.commandNames.contains(command.name)
         else { return call.reply.error("ERR " + SharedChange.usage) }
         guard command.arity.allows(inner.count) else { return call.reply.error(.wrongArity, of: command, with: inner) }
-        if let refusal = call.executor.accessRefusal(of: command, inner, call.session, in: .toplevel) {
+        if let refusal = call.executor.access.accessRefusal(of: command, inner, call.session, in: .toplevel) {
             return call.reply.error(refusal)
         }
         do throws(SharedChange.Invalid) {

@@ -83,7 +83,7 @@ enum SharedChange: Sendable {
             )
         }
         guard case .library(_, let source, let replaces) = self else { return self }
-        switch executor.checkLibrary(source) {
+        switch executor.libraries.checkLibrary(source) {
         case .valid(let name): return .library(name: name, source: source, replaces: replaces)
         case .invalid(let text): throw Invalid(text: text)
         }

@@ -115,7 +115,8 @@ final class SharedStateApplier: @unchecked Sendable {
             libraryState = state
             return report(present.map { ($0, nil) }, node)
         }
-        guard let failures = executor.adopt(libraries.map { .init(name: $0.key.text, source: $0.value) }) else {
+        guard let failures = executor.libraries.adopt(libraries.map { .init(name: $0.key.text, source: $0.value) })
+        else {
             return
         }
         if scripts.libraryVersion != state.version { node.log.notice("The libraries now follow CLUSTER EVERYWHERE") }

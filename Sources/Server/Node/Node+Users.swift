@@ -74,7 +74,7 @@ extension Worker {
         let users = node.users.withLock { $0 }
         updateCensus()
         let concerned = names.map { $0.flatMap(census.clients).compactMap { clients[$0] } } ?? Array(clients.all)
-        for client in concerned where !executor.renewUser(of: client, from: users) {
+        for client in concerned where !executor.access.renewUser(of: client, from: users) {
             dismiss(client, by: caller)
         }
     }

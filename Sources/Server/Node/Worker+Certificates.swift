@@ -17,7 +17,7 @@ extension Worker {
         if let user = names.compactMap(node.user(named:)).first(where: \.isEnabled) {
             client.setUser(user, isAuthenticated: true)
         } else if let name = names.last {
-            executor.logDenial("tls-cert", of: [], userName: name, client)
+            executor.access.logDenial("tls-cert", of: [], userName: name, client)
         }
     }
 }

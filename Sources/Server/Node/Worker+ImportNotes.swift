@@ -31,7 +31,7 @@ extension Worker {
         let sources = exchange(&current.libraries, with: [])
         guard !sources.isEmpty, !current.migration.hasEnded else { return }
         let shared = node.sharedState.table.withLock { $0 }
-        let failures = executor.addMissingLibraries(sources) { name in
+        let failures = executor.libraries.addMissingLibraries(sources) { name in
             shared[SharedKey(.library, Array(name.utf8))].map { $0.value == nil } ?? false
         }
         for failure in failures {

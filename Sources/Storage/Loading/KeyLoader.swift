@@ -114,7 +114,9 @@ package final class KeyLoader {
 
     private func add(library source: [UInt8]) throws(RDBFileError) {
         try tasks.run(on: 0) { [isStaged] (executor) throws(RDBFileError) in
-            if let refusal = executor.restoreLibrary(source, isStaged: isStaged) { throw .invalidLibrary(refusal) }
+            if let refusal = executor.libraries.restoreLibrary(source, isStaged: isStaged) {
+                throw .invalidLibrary(refusal)
+            }
         }
     }
 

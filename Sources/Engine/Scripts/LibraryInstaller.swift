@@ -1,11 +1,13 @@
-// Checks and loads the libraries that all nodes of a cluster share, or that come with slots.
+// Checks and loads the libraries that all nodes of a cluster share, or that come with slots or a file.
 
 internal import ApusCommands
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScripting
 
-extension Executor {
+public struct LibraryInstaller {
+    let executor: Executor
+
     /// A library as it must be on every node.
     public struct SharedLibrary: Sendable {
         let name: String
@@ -24,7 +26,7 @@ extension Executor {
     /// Makes the checks of FUNCTION LOAD REPLACE, and loads nothing. No script may be running on this worker.
     public func checkLibrary(_ source: [UInt8]) -> LibraryCheck {
         do throws(ScriptError) {
-            var libraries = core.scripts.libraries
+            var libraries = executor.core.scripts.libraries
             let library = try compileLibrary(source, isKnown: false)
             try libraries.insert(library)
             return .valid(name: library.name)
@@ -39,10 +41,11 @@ extension Executor {
     /// - Returns: the errors by the name of the library; nil if this node must not write now.
     public func adopt(_ shared: [SharedLibrary]) -> [String: String]? {
         var failures: [String: String]?
-        withPartitions(core.partitions.all) {
-            confirmConditions()
-            let conditions = core.conditions.current
-            guard !conditions.isReplica, !conditions.isLoading, !conditions.isStaging, !isHeldBack(.write) else {
+        executor.withPartitions(executor.core.partitions.all) {
+            executor.confirmConditions()
+            let conditions = executor.core.conditions.current
+            guard !conditions.isReplica, !conditions.isLoading, !conditions.isStaging, !executor.isHeldBack(.write)
+            else {
                 return
             }
             failures = install(shared)
@@ -54,13 +57,13 @@ extension Executor {
     /// example that another library has a function of the same name.
     public func addMissingLibraries(_ sources: [[UInt8]], isBarred: (String) -> Bool) -> [String] {
         var failures: [String] = []
-        withPartitions(core.partitions.all) {
-            guard !core.conditions.current.isReplica else { return }
+        executor.withPartitions(executor.core.partitions.all) {
+            guard !executor.core.conditions.current.isReplica else { return }
             for source in sources {
                 do throws(ScriptError) {
                     let name = try source.withBytes { text throws(ScriptError) in try ScriptHeader.libraryName(of: text)
                     }
-                    guard core.scripts.libraries[name] == nil, !isBarred(name) else { continue }
+                    guard executor.core.scripts.libraries[name] == nil, !isBarred(name) else { continue }
                     failures += install([SharedLibrary(name: name, source: source)]).values
                 } catch {
                     failures.append(error.text)
@@ -72,17 +75,17 @@ extension Executor {
 
     /// Changes the libraries, and records the changes. All partitions must be locked. Returns the errors by name.
     private func install(_ shared: [SharedLibrary]) -> [String: String] {
-        let present = core.scripts.libraries
+        let present = executor.core.scripts.libraries
         let (libraries, failures) = merge(shared, into: present)
         let changed = shared.map(\.name).filter { present[$0] !== libraries[$0] }
         guard !changed.isEmpty else { return failures }
-        core.scripts.changeLibraries { $0 = libraries }
+        executor.core.scripts.changeLibraries { $0 = libraries }
         // All deletions come first, because a function may have moved to another library.
-        for name in changed where present[name] != nil { call.propagate("FUNCTION", "DELETE" as String, name) }
+        for name in changed where present[name] != nil { executor.call.propagate("FUNCTION", "DELETE" as String, name) }
         for library in changed.compactMap({ libraries[$0] }) {
-            library.source.withBytes { call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
+            library.source.withBytes { executor.call.propagate("FUNCTION", "LOAD" as String, "REPLACE" as String, $0) }
         }
-        core.addChanges(changed.count)
+        executor.core.addChanges(changed.count)
         return failures
     }
 
@@ -112,6 +115,24 @@ extension Executor {
     }
 
     private func compileLibrary(_ source: [UInt8], isKnown: Bool) throws(ScriptError) -> Program {
-        try source.withBytes { source throws(ScriptError) in try scriptRunner.loadLibrary(source, isKnown: isKnown) }
+        try source.withBytes { source throws(ScriptError) in
+            try executor.scriptRunner.loadLibrary(source, isKnown: isKnown)
+        }
+    }
+
+    /// Adds a library of a file that is being loaded, or replaces the one with its name.
+    ///
+    /// - Parameter isStaged: whether the file is loaded beside the present data.
+    /// - Returns: the reason why the library is refused; nil if it was added.
+    public func restoreLibrary(_ source: [UInt8], isStaged: Bool) -> String? {
+        do throws(ScriptError) {
+            let library = try compileLibrary(source, isKnown: true)
+            try executor.core.scripts.changeLibraries(isStaged: isStaged) { all throws(ScriptError) in
+                try all.insert(library)
+            }
+            return nil
+        } catch {
+            return error.text
+        }
     }
 }

@@ -7,7 +7,9 @@ public import ApusCommands
 public import ApusProtocol
 internal import Synchronization
 
-extension Executor {
+public struct AccessControl {
+    let executor: Executor
+
     /// Returns the error, with its code, if the session must not make this call, and adds the denial to the ACL log.
     ///
     /// The number of arguments must be valid for the command. The selected database is that of a queued SELECT, or else
@@ -18,26 +20,28 @@ extension Executor {
         _ session: Session,
         in context: Denial.Context
     ) -> String? {
-        let database = session.transaction?.selectedDatabase ?? call.database
+        let database = session.transaction?.selectedDatabase ?? executor.call.database
         return accessRefusal(of: command, arguments, session, in: context, database: database)
     }
 
     /// Records the database if the queued command is SELECT, so that the next commands are checked for this database.
     func noteQueuedSelect(_ command: Command, _ arguments: Arguments, _ session: Session) {
         guard command.traits.contains(.selectsDatabase), let number = parseInteger(arguments[1]) else { return }
-        if number >= 0, number < call.databaseCount { session.transaction?.selectedDatabase = Int(number) }
+        if number >= 0, number < executor.call.databaseCount { session.transaction?.selectedDatabase = Int(number) }
     }
 
     /// Makes the same check as `accessRefusal`, but adds nothing to the ACL log.
     public func isAllowed(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
-        denial(of: command, arguments, session, database: call.database) == nil
+        denial(of: command, arguments, session, database: executor.call.database) == nil
     }
 
     public var mayReadAllKeys: Bool {
-        guard let session, isRestricted(session), let user = session.user else { return true }
+        guard let session = executor.session, isRestricted(session), let user = session.user else { return true }
         return [user, session.gateway.entryUser ?? user].allSatisfy { user in
             user.selectors.contains {
-                $0.keys.allowReadingAll && $0.denial(of: call.command, call.arguments, database: call.database) == nil
+                $0.keys.allowReadingAll
+                    && $0.denial(of: executor.call.command, executor.call.arguments, database: executor.call.database)
+                        == nil
             }
         }
     }
@@ -52,12 +56,15 @@ extension Executor {
     ) {
         let event = DenialLog.Event(
             reason: reason,
-            context: context == .toplevel && (session.transaction != nil || isInTransaction) ? .multi : context,
+            context: context == .toplevel && (session.transaction != nil || executor.isInTransaction)
+                ? .multi : context,
             object: Array(object.prefix(DenialLog.nameByteLimit)),
             userName: Array(userName.prefix(DenialLog.nameByteLimit))
         )
-        let client = String(session.summary(now: now).prefix(DenialLog.nameByteLimit))
-        core.denials.withLock { $0.add(event, client: client, at: now, limit: settings.denialLogLength) }
+        let client = String(session.summary(now: executor.now).prefix(DenialLog.nameByteLimit))
+        executor.core.denials.withLock {
+            $0.add(event, client: client, at: executor.now, limit: executor.settings.denialLogLength)
+        }
     }
 
     /// Gives a session the present rights of its user. A blocked command that is now forbidden ends with an error.
@@ -78,7 +85,7 @@ extension Executor {
                 database: wait.database
             )
         {
-            _ = unblock(session) { $0.error(refusal) }
+            _ = executor.unblock(session) { $0.error(refusal) }
         }
         return true
     }
@@ -105,7 +112,7 @@ extension Executor {
         }
         if context == .toplevel { session.lastCommand = command }
         logDenial(denial.reason.name, of: denial.object(command, arguments), userName: user.name, session, in: context)
-        return denial.error(user, command, in: context, followsRedis70: followsRedis70)
+        return denial.error(user, command, in: context, followsRedis70: executor.followsRedis70)
     }
 
     private func denial(of command: Command, _ arguments: Arguments, _ session: Session, database: Int) -> Denial? {
@@ -116,7 +123,9 @@ extension Executor {
 
     /// Whether the session's commands must be checked. Replayed commands, such as those of a slot import, were checked
     /// when they first ran.
-    private func isRestricted(_ session: Session) -> Bool { session.obstacles.contains(.restricted) && !isReplaying }
+    private func isRestricted(_ session: Session) -> Bool {
+        session.obstacles.contains(.restricted) && !executor.isReplaying
+    }
 }
 
 extension Session {
