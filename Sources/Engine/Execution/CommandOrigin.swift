@@ -30,10 +30,3 @@ public enum CommandOrigin: Sendable {
         }
     }
 }
-
-extension Executor {
-    /// Whether the running commands do not come from a client.
-    public var isReplaying: Bool { !origin.isClient }
-    /// Whether the commands of the primary are running.
-    public var isFollowing: Bool { origin.isPrimary }
-}

@@ -1,6 +1,6 @@
 // The conditions as one worker has adopted them, and what they mean for a command.
 
-public import ApusCluster
+internal import ApusCluster
 internal import ApusCommands
 
 /// Thread: the worker's.
@@ -194,18 +194,4 @@ extension Session {
         guard command.runsTransaction, let transaction else { return condition(command) }
         return transaction.queued.contains { condition($0.command) }
     }
-}
-
-extension Executor {
-    public static let loadingText = ConditionView.loadingText
-
-    /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
-    public var slotMap: SlotMap? { adopted.slotMap }
-    public var isInSnapshot: Bool { adopted.obstacles.contains(.inSnapshot) }
-    var snapshot: Snapshot? { adopted.snapshot }
-    var recorder: (any ChangeRecorder)? { adopted.recorder }
-    var isPaused: Bool { adopted.isPaused(at: now) }
-
-    /// Whether a command or transaction with these flags must wait for a pause or a decision.
-    func isHeldBack(_ flags: CommandFlags) -> Bool { adopted.postponement(of: flags, at: now) != nil }
 }

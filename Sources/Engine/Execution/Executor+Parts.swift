@@ -14,4 +14,59 @@ extension Executor {
     public var libraries: LibraryInstaller { LibraryInstaller(executor: self) }
     public var keyEvents: KeyEventPublisher { KeyEventPublisher(executor: self) }
     var monitors: MonitorFeed { MonitorFeed(executor: self) }
+
+    // MARK: The run
+
+    /// The session whose commands are running.
+    public var session: Session? { frame.session }
+    /// Whether the commands of a transaction or of a script are running.
+    public var isInTransaction: Bool { frame.isInTransaction }
+    public var isInScript: Bool { frame.isInScript }
+    /// Whether changes were recorded in the present run.
+    public var hasRecordedInRun: Bool { frame.hasRecorded }
+
+    /// Lets a run without commands take the place of the last one, so that the worker does not act on that again.
+    public func forgetLastRun() { frame.forgetRun() }
+
+    public var origin: CommandOrigin {
+        get { frame.origin }
+        set {
+            frame.origin = newValue
+            adopted.invalidate()  // The conditions depend on it.
+        }
+    }
+
+    /// Whether the running commands do not come from a client.
+    public var isReplaying: Bool { !origin.isClient }
+    /// Whether the commands of the primary are running.
+    public var isFollowing: Bool { origin.isPrimary }
+
+    var obstacles: Session.Obstacles { workerObstacles.all }
+
+    var scriptRunner: ScriptRunner { scriptSlot.runner(for: self) }
+    /// Whether the worker serves others while its present work waits (`Executor+Stalls`).
+    public var isStalled: Bool { scriptSlot.isStalled }
+
+    public var statistics: CommandStatistics { _read { yield meter.statistics } }
+    /// The number of error replies since the counters of INFO were reset.
+    public var errorCount: Int64 { meter.statistics.errorTotal }
+
+    // MARK: Time
+
+    /// The time for durations and deadlines, in steady milliseconds.
+    public var now: Int64 { clock.now }
+    var unixNow: Int64 { clock.unixNow }
+
+    /// Adopts a reading of both clocks, in milliseconds. Called in each turn of the worker.
+    public func setTime(steady: Int64, unix: Int64) { clock.set(steady: steady, unix: unix) }
+
+    /// Reads the clock again, for the executor and for the locked partitions.
+    func refreshTime() {
+        setTime(steady: max(now, host.steadyMilliseconds), unix: host.unixMicroseconds / 1000)
+        call.now = unixNow
+        for keyspace in call.hold.all { keyspace.advance(to: unixNow) }
+    }
+
+    /// Converts a time that a command has computed from `Call.now`, so that a jump of the clock does not move it.
+    public func steadyTime(ofUnix time: Int64) -> Int64 { clock.steadyTime(ofUnix: time) }
 }

@@ -54,7 +54,7 @@ extension Executor {
         call.concludeEffects()
         if let foreignKeys = frame.foreignKeys, let effects = call.effects { divert(effects, to: foreignKeys) }
         if !call.command.keyRange.isSingle, let recorder, recorder.isMovingSlots, let effects = call.effects {
-            addResults(to: effects, for: recorder)
+            recorder.addResults(to: effects, on: self)
         }
         if !isInTransaction { recordEffects() }
     }

@@ -1,5 +1,4 @@
-// Locks the partitions that a command needs, and checks whether this node serves their keys. Also adopts changed
-// `Conditions`.
+// Locks the partitions that a command needs, and checks whether this node serves their keys.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -240,53 +239,6 @@ extension Executor {
         return true
     }
 
-    // MARK: Conditions
-
-    /// Adopts changed conditions. Called after partitions were locked, so that a change applies to all later commands.
-    @inline(__always)
-    func confirmConditions() {
-        if core.conditions.version != adopted.version { learnConditions() }
-    }
-
-    /// Stops serving slots when the lease has ended. It reads the clock, so it is not called for each command, but at
-    /// the start of a run and after conditions have changed.
-    @inline(__always)
-    func confirmLease() {
-        if hasLeaseEnded { adopted.leaseDidEnd() }
-    }
-
-    /// Whether another node may have replaced this one.
-    public var hasLeaseEnded: Bool {
-        let leaseEnd = core.conditions.leaseEnd
-        return leaseEnd != .max && host.bootMilliseconds >= leaseEnd
-    }
-
-    @inline(never)
-    public func learnConditions() {
-        let (version, former) = (core.conditions.version, adopted.publishedSlotMap)
-        let (formerObstacles, wasWithoutSlots) = (adopted.obstacles, adopted.isWithoutSlots)
-        adopted = ConditionView(
-            core.conditions.current,
-            version: version,
-            origin: origin,
-            isClusterEnabled: isClusterEnabled
-        )
-        adopted.examineSlots(after: (former, wasWithoutSlots))
-        if adopted.publishedSlotMap !== former {
-            slotMeter.forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
-        }
-        call.effects = recorder == nil && frame.foreignKeys == nil ? nil : call.effects ?? Effects()
-        workerObstacles.replace(formerObstacles, with: adopted.obstacles, isStalled: isStalled)
-        updateMeasuring()
-        if core.isClusterEnabled { confirmLease() }
-    }
-
-    /// Makes writes wait for a decision about the cluster that depends on the present keys. The partitions of these
-    /// keys must be locked. The cluster's thread decrements `decisionCount` when it has decided.
-    public func beginDecision() {
-        core.conditions.change { $0.decisionCount += 1 }
-        confirmConditions()
-    }
 }
 
 // MARK: - Cluster redirections

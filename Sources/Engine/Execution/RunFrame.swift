@@ -11,7 +11,7 @@ struct RunFrame {
 
     /// The session whose commands are running.
     private(set) var session: Session?
-    fileprivate(set) var origin = CommandOrigin.client
+    var origin = CommandOrigin.client
     /// Whether the commands of a transaction or of a script are running.
     private(set) var isInTransaction = false
     private(set) var isInScript = false
@@ -84,25 +84,4 @@ struct RunFrame {
     }
 
     mutating func takeLateReply() -> LateReply? { lateReply.take() }
-}
-
-extension Executor {
-    /// The session whose commands are running.
-    public var session: Session? { frame.session }
-    /// Whether the commands of a transaction or of a script are running.
-    public var isInTransaction: Bool { frame.isInTransaction }
-    public var isInScript: Bool { frame.isInScript }
-    /// Whether changes were recorded in the present run.
-    public var hasRecordedInRun: Bool { frame.hasRecorded }
-
-    /// Lets a run without commands take the place of the last one, so that the worker does not act on that again.
-    public func forgetLastRun() { frame.forgetRun() }
-
-    public var origin: CommandOrigin {
-        get { frame.origin }
-        set {
-            frame.origin = newValue
-            adopted.invalidate()  // The conditions depend on it.
-        }
-    }
 }

@@ -22,22 +22,3 @@ struct WorkerClock {
         return isTooFar ? .max : result
     }
 }
-
-extension Executor {
-    /// The time for durations and deadlines, in steady milliseconds.
-    public var now: Int64 { clock.now }
-    var unixNow: Int64 { clock.unixNow }
-
-    /// Adopts a reading of both clocks, in milliseconds. Called in each turn of the worker.
-    public func setTime(steady: Int64, unix: Int64) { clock.set(steady: steady, unix: unix) }
-
-    /// Reads the clock again, for the executor and for the locked partitions.
-    func refreshTime() {
-        setTime(steady: max(now, host.steadyMilliseconds), unix: host.unixMicroseconds / 1000)
-        call.now = unixNow
-        for keyspace in call.hold.all { keyspace.advance(to: unixNow) }
-    }
-
-    /// Converts a time that a command has computed from `Call.now`, so that a jump of the clock does not move it.
-    public func steadyTime(ofUnix time: Int64) -> Int64 { clock.steadyTime(ofUnix: time) }
-}

@@ -26,7 +26,3 @@ struct WorkerObstacles {
         if isOn { all.formUnion(obstacle) } else { all.subtract(obstacle) }
     }
 }
-
-extension Executor {
-    var obstacles: Session.Obstacles { workerObstacles.all }
-}

@@ -41,7 +41,7 @@ extension Executor {
         serveReady()
         call.restore(command, arguments)
         guard !isStalled else { return .postponed(.busy) }
-        guard !command.traits.contains(.listsKeys) else { return beginListing(for: session) }
+        guard !command.traits.contains(.listsKeys) else { return KeyListing.begin(on: self, for: session) }
         guard !core.workspaces.arePaused(at: now) else { return .postponed(.busy) }
         guard let workspace = core.workspaces.take(besides: core.partitions) else { return .postponed(.conditions) }
         let long = LongCommand(call, session, in: workspace, outputLimit: settings.replyByteLimit(of: session))
@@ -74,7 +74,7 @@ extension Executor {
             call.addChanges(long.call.changeCount)
             // The keys of a lost slot are gone, and replicas or an AOF replay must not create them again.
             if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost {
-                if recorder.isMovingSlots { addResults(to: effects, for: recorder) }
+                if recorder.isMovingSlots { recorder.addResults(to: effects, on: self) }
                 recorder.record(effects)
             }
             core.workspaces.giveBack(long.workspace, at: now)

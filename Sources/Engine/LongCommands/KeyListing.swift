@@ -119,14 +119,12 @@ final class KeyListing: LongWork, @unchecked Sendable {
         body()
         ticks &+= core.ticks.now().since(start)
     }
-}
 
-extension Executor {
     /// Continues the running KEYS in steps.
-    func beginListing(for session: Session) -> Interruption {
-        let listing = KeyListing(on: self, for: session)
-        suspend(session, for: .longCommand(listing))
-        listing.schedule(on: self)
+    static func begin(on executor: Executor, for session: Session) -> Interruption {
+        let listing = KeyListing(on: executor, for: session)
+        executor.suspend(session, for: .longCommand(listing))
+        listing.schedule(on: executor)
         return .suspended
     }
 }

@@ -180,7 +180,7 @@ public enum ScriptCommands {
             tips: ["request_policy:all_shards", "response_policy:one_succeeded"],
             scope: .everything,
             reportingErrors { call throws(ScriptError) in
-                try call.executor.killSlowScripts(kind)
+                try call.executor.adopted.killSlowScripts(kind)
                 call.reply.ok()
             }
         )

@@ -41,9 +41,3 @@ struct ScriptSlot {
         isStalled = false
     }
 }
-
-extension Executor {
-    var scriptRunner: ScriptRunner { scriptSlot.runner(for: self) }
-    /// Whether the worker serves others while its present work waits (`Executor+Stalls`).
-    public var isStalled: Bool { scriptSlot.isStalled }
-}

@@ -47,14 +47,14 @@ final class SlowScript: Sendable {
     }
 }
 
-extension Executor {
+extension ConditionView {
     /// The error for commands that cannot run beside a slow script; nil if there is no such script.
-    public var busyText: String? { adopted.slowScripts.first?.busyText }
+    var busyText: String? { slowScripts.first?.busyText }
 
     /// Kills the slow scripts or functions that can be killed. Throws if there is none.
     func killSlowScripts(_ kind: ScriptEnvironment.Kind) throws(ScriptError) {
         guard let busyText else { throw ScriptError(text: "NOTBUSY No scripts in execution right now.") }
-        let results = adopted.slowScripts.filter { $0.kind == kind }.map { $0.kill() }
+        let results = slowScripts.filter { $0.kind == kind }.map { $0.kill() }
         guard !results.isEmpty else { throw ScriptError(text: busyText) }
         guard results.contains(true) else {
             throw ScriptError(

@@ -97,9 +97,3 @@ private struct UntimedCalls {
 
     mutating func removeAll() { (index, count) = (-1, 0) }
 }
-
-extension Executor {
-    public var statistics: CommandStatistics { _read { yield meter.statistics } }
-    /// The number of error replies since the counters of INFO were reset.
-    public var errorCount: Int64 { meter.statistics.errorTotal }
-}

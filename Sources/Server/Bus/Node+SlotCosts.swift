@@ -26,7 +26,9 @@ extension Node {
             // Each turn is short, so that clients are served between two.
             costs.bytes = stride(from: 0, to: slotCount, by: 32).flatMap { first in
                 core.onFirstWorker { executor in
-                    (first..<first + 32).map { executor.byteCount(ofSlot: $0, sampling: Self.sampleCount) }
+                    (first..<first + 32).map {
+                        estimatedByteCount(ofSlot: $0, sampling: Self.sampleCount, on: executor)
+                    }
                 }
             }
             report(costs)
@@ -53,21 +55,19 @@ extension Node {
 
 }
 
-extension Executor {
-    fileprivate func byteCount(ofSlot slot: Int, sampling limit: Int) -> Double {
-        guard slotMap?.isMine(slot) == true else { return 0 }
-        var total = 0.0
-        withPartitions(.only(core.partitions.partition(ofSlot: slot))) {
-            let keyspace = call.keyspace(ofSlot: slot)
-            for database in keyspace.usedDatabases {
-                var (bytes, count) = (0, 0)
-                keyspace.forEachKey(inSlot: slot, of: database) { entry in
-                    (bytes, count) = (bytes + keyspace.memoryUsage(of: entry), count + 1)
-                    return count < limit
-                }
-                total += Double(bytes) * Double(keyspace.count(inSlot: slot, of: database)) / Double(max(1, count))
+private func estimatedByteCount(ofSlot slot: Int, sampling limit: Int, on executor: Executor) -> Double {
+    guard executor.slotMap?.isMine(slot) == true else { return 0 }
+    var total = 0.0
+    executor.withPartitions(.only(executor.core.partitions.partition(ofSlot: slot))) {
+        let keyspace = executor.call.keyspace(ofSlot: slot)
+        for database in keyspace.usedDatabases {
+            var (bytes, count) = (0, 0)
+            keyspace.forEachKey(inSlot: slot, of: database) { entry in
+                (bytes, count) = (bytes + keyspace.memoryUsage(of: entry), count + 1)
+                return count < limit
             }
+            total += Double(bytes) * Double(keyspace.count(inSlot: slot, of: database)) / Double(max(1, count))
         }
-        return total
     }
+    return total
 }

@@ -20,7 +20,7 @@ struct UsageMeter {
             sampledAt = milliseconds
             let time = ProcessorTime(of: .process)
             load.note(Int64((time.systemSeconds + time.userSeconds) * 1000), at: milliseconds)
-            node.core.post(.perform { $0.renewFigures() }, to: 0)
+            node.core.post(.perform { renewFigures(on: $0) }, to: 0)
         }
         var usage = NodeUsage()
         let memory = node.core.figures.total.memory
@@ -33,10 +33,8 @@ struct UsageMeter {
     }
 }
 
-extension Executor {
-    fileprivate func renewFigures() {
-        for partition in 0..<core.partitions.count {
-            withPartitions(.only(partition)) { publishFigures(of: .only(partition)) }
-        }
+private func renewFigures(on executor: Executor) {
+    for partition in 0..<executor.core.partitions.count {
+        executor.withPartitions(.only(partition)) { executor.publishFigures(of: .only(partition)) }
     }
 }
