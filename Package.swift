@@ -79,8 +79,8 @@ let argumentParser = Target.Dependency.product(name: "ArgumentParser", package: 
 let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
 let belowQueries = belowFeatures + ["Cluster", "Engine", "ScatterGather"]
 let features = ["Arrays", "JSON", "VectorSets"]
-let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands", "Transactions"]
-let belowServer = belowEngine + ["Coordination", "Engine", "System", "Link", "Storage", "Gateway"]
+let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
+let belowServer = belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link", "Storage", "Gateway"]
 
 let package = Package(
     name: "apus",
@@ -113,8 +113,8 @@ let package = Package(
         floor("Arrays", on: belowFeatures + ["Expressions"]),
         floor("JSON", on: belowFeatures + ["Expressions"]),
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
-        floor("Transactions", on: ["Protocol", "Keyspace", "Cluster", "Commands"]),
         floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),
+        floor("Transactions", on: belowEngine + ["Engine"]),
         floor("ScatterGather", on: ["Protocol", "Cluster", "Commands", "Engine", "System"], settings: small),
         floor("Search", on: belowQueries + ["CText", "Kernels", "JSON", "VectorSets", "System"]),
         floor("Sketches", on: belowFeatures + ["CSystem", "Configuration", "Engine"]),
@@ -122,12 +122,17 @@ let package = Package(
         floor("Features", on: belowFeatures + features + ["COpenSSL", "Search", "Sketches", "TimeSeries"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
-        floor("Storage", on: belowEngine + ["Coordination", "Engine", "System", "Link"]),
-        floor("Gateway", on: belowEngine + ["Engine", "System", "Link"]),
+        floor("Storage", on: belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link"]),
+        floor("Gateway", on: belowEngine + ["Engine", "Transactions", "System", "Link"]),
         floor("Server", on: belowServer),
         floor("Metrics", on: belowServer + ["Server"]),
         floor("NodeCommands", on: belowServer + ["Features", "Server", "Metrics"], settings: small),
-        floor("NodeSimulator", on: belowEngine + features + ["Coordination", "Simulator", "Engine"]),
+        floor(
+            "NodeSimulator",
+            on: belowEngine + features + [
+                "Coordination", "Simulator", "Engine", "Transactions", "System", "Link", "Gateway",
+            ]
+        ),
         floor("Library", named: "Apus", on: belowServer + ["Server", "NodeCommands"]),
         floor("Admin", on: belowEngine + ["Coordination", "Features", "System", "Link"], settings: small),
         floor(
@@ -184,6 +189,7 @@ let package = Package(
             "Keyspace",
             "Protocol",
             "Cluster",
+            "Gateway",
             "Transactions"
         ),
         .testTarget(

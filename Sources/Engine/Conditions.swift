@@ -51,8 +51,8 @@ public struct Conditions: Sendable {
     var isProfilingKeys = false
     /// The number of keys in transit (`KeysInTransit`).
     public var keysInTransit = 0
-    /// Whether transactions across shards are open, or were a moment ago (`TransactionTable`).
-    var hasTransactions = false
+    /// The number of `KeyGuard`s that commands must ask.
+    var activeGuardCount = 0
     /// The number of decisions about the cluster that depend on the present keys. Until they are made, writes wait.
     public var decisionCount = 0
     /// Nil if writes are allowed.

@@ -2,7 +2,6 @@
 
 public import ApusCommands
 public import ApusKeyspace
-public import ApusTransactions
 public import Synchronization
 
 /// A counter that measures how long commands and maintenance take. A server uses the processor's counter, which is
@@ -57,8 +56,7 @@ public final class Core: @unchecked Sendable {
     public let featureStates: [any FeatureState]
     /// The work of features that waits for the next tick.
     let retries = Mutex<[(worker: Int, retry: @Sendable (Executor) -> Void)]>([])
-    /// The open transactions across shards.
-    public let transactions: TransactionTable
+    package let keyGuards: [any KeyGuard]
     let workspaces: Workspaces
     /// The messages for each worker.
     public let inboxes: [Mailbox<Message>]
@@ -70,7 +68,7 @@ public final class Core: @unchecked Sendable {
     ///   - seed: a secret random number.
     ///   - runSeed: a number that differs from run to run, even if `seed` is configured.
     ///   - wakeups: for each worker, a function that wakes it.
-    public init(
+    package init(
         table: CommandTable,
         ticks: Ticks,
         databaseCount: Int,
@@ -80,6 +78,7 @@ public final class Core: @unchecked Sendable {
         runSeed: UInt64 = 0,
         hugePages: Bool = false,
         runsScriptsConcurrently: Bool = false,
+        keyGuards: [any KeyGuard.Type] = [],
         readClock: @escaping @Sendable () -> Int64 = { .max },
         wakeups: [@Sendable () -> Void]
     ) {
@@ -101,16 +100,13 @@ public final class Core: @unchecked Sendable {
             seed: seed,
             hugePages: hugePages
         )
-        transactions = TransactionTable(of: partitions, seed: runSeed) { [conditions] isActive in
-            conditions.change { $0.hasTransactions = isActive }
-        } call: { [inboxes] waiter in
-            inboxes[waiter.worker].post(.performWithoutKeys { $0.resumeWaiter(waiter.session) })
-        }
+        let context = KeyGuardContext(partitions: partitions, seed: runSeed, conditions: conditions, inboxes: inboxes)
+        self.keyGuards = keyGuards.map { $0.init(context) }
         observers = (0..<partitions.count).map { KeyObservers(partition: $0) }
         figures = FigureBoard(partitionCount: partitions.count)
         let hold = partitions.take(partitions.all, at: 0)
         for keyspace in hold.all {
-            (keyspace.readClock, keyspace.pinnedKeys) = (readClock, isClusterEnabled ? transactions.pinnedKeys : nil)
+            (keyspace.readClock, keyspace.pinnedKeys) = (readClock, isClusterEnabled ? context.pinnedKeys : nil)
         }
         for (observers, keyspace) in zip(observers, hold.all) { observers.listen(to: keyspace, of: self) }
     }

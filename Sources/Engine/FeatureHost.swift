@@ -83,7 +83,7 @@ extension Executor {
         guard let session, session.obstacles.contains(.restricted), !isReplaying, let user = session.user else {
             return nil
         }
-        let rights = [user, session.gateway.entryUser].compactMap { $0 }.map { user in
+        let rights = [user, session.secondUser].compactMap { $0 }.map { user in
             user.selectors.filter { $0.denial(of: call.command, call.arguments, database: 0) == nil }.map(\.keys)
         }
         if rights.allSatisfy({ $0.contains { $0.allowAll(writing: writing) } }) { return nil }

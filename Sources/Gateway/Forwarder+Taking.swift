@@ -18,8 +18,8 @@ extension Forwarder {
         guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
         let (gateway, session) = (gateway, session)
         let (executor, topology) = (gateway.executor, gateway.topology)
-        guard isAdmitted || !executor.canRun(first.command, first.arguments, session) else { return nil }
-        watches.releaseIfEnded(for: session)
+        guard isAdmitted || !router.mayRunHere(first.command, first.arguments) else { return nil }
+        watches.releaseIfEnded(by: router)
         if let obstacle = topology.map.gatewayObstacle, first.command.routing != .subscription {
             if first.command.runsTransaction { executor.endTransaction(session) }
             return begin(FixedReply(error: Gateway.refusal(because: obstacle)), for: first)

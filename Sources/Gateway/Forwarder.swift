@@ -39,6 +39,7 @@ package final class Forwarder {
     @safe unowned(unsafe) let gateway: Gateway
     /// Set if it serves the node itself, and its session is no client.
     private let ownProfile: ClientProfile?
+    let router: EntryRouter
     var watches = RemoteWatches()
     var batchLimit = BatchLimit()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
@@ -65,8 +66,10 @@ package final class Forwarder {
 
     init(_ session: Session, _ gateway: Gateway, as profile: ClientProfile? = nil) {
         (self.session, self.gateway, ownProfile) = (session, gateway, profile)
+        router = EntryRouter(session, ShardAccess(gateway.executor))
     }
 
+    package var watchesElsewhere: Bool { router.watchesElsewhere }
     var isOfNode: Bool { ownProfile != nil }
     var profile: ClientProfile { ownProfile ?? gateway.host.profile(of: session) }
 
@@ -229,7 +232,7 @@ package final class Forwarder {
 
     /// Closes a mirror that is no longer needed. Returns whether there still is one.
     func keepsMirror() -> Bool {
-        if !holdsOutput, !session.isSubscriber, !session.isAboutToSubscribe, job == nil { mirror.take()?.close() }
+        if !holdsOutput, !session.isSubscriber, !router.isAboutToSubscribe, job == nil { mirror.take()?.close() }
         return mirror != nil
     }
 }

@@ -153,6 +153,7 @@ package final class Gateway {
 
     package func makeForwarder(for session: Session) -> Forwarder {
         let forwarder = Forwarder(session, self)
+        session.router = forwarder.router
         forwarders[session.id] = forwarder
         return forwarder
     }

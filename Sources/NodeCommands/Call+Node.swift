@@ -20,7 +20,7 @@ extension Call {
     /// An offset in the change log at or after the end of the client's last change.
     var changeOffset: Int64 {
         // A client of the gateway may have written through several remote sessions, or before a slot has moved here.
-        guard !executor.isForGateway else { return node.storage.changeLog.lastChangeOffset }
+        guard !executor.isRouted else { return node.storage.changeLog.lastChangeOffset }
         return executor.hasRecordedInRun ? node.storage.changeLog.endOffset : client?.changeOffset ?? 0
     }
 

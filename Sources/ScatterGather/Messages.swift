@@ -22,7 +22,8 @@ package struct ScatterRequest: Sendable {
 
     /// Removes the request from the words of a call; nil if the call is a client's own.
     package static func take(from words: inout [[UInt8]], _ call: Call) throws -> ScatterRequest? {
-        guard call.executor.session?.gateway.role == .remote, words.count >= 4, words[words.count - 2] == mark else {
+        guard call.executor.session?.router?.servesAnotherNode == true, words.count >= 4, words[words.count - 2] == mark
+        else {
             return nil
         }
         let parts = try [[UInt8]](packed: words[words.count - 1], leastCount: 2)

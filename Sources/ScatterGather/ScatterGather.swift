@@ -35,7 +35,7 @@ package final class ScatterGather: @unchecked Sendable {
         guard !isAtomic else {
             throw TextError("ERR \(subject) on several shards cannot run in a transaction or a script")
         }
-        guard call.session.gateway.role != .remote else {
+        guard call.session.router?.servesAnotherNode != true else {
             throw TextError("ERR Only the entry node can ask all shards")
         }
         return true

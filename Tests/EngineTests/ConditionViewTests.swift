@@ -1,6 +1,7 @@
 // Tests which rule decides about a command when several conditions hold at once.
 
 import ApusCommands
+import ApusProtocol
 import Testing
 
 @testable import ApusEngine
@@ -43,10 +44,14 @@ import Testing
         }
         let command = try #require(Self.commands.first { $0.name == name })
         let view = ConditionView(conditions, version: 1, origin: origin, isClusterEnabled: false)
-        switch view.verdict(on: command, of: session, at: 1, followsRedis70: false) {
+        let words = OwnedArguments([Array(name.utf8)])
+        defer { extendLifetime((words, session)) }
+        switch view.verdict(on: WorkUnit(.request(words.arguments), command, of: session), at: 1, followsRedis70: false)
+        {
         case .run: return "runs"
+        case .runUnlocked: return "runs unlocked"
         case .postpone(let reason): return "waits: \(reason)"
-        case .redirect(let text), .refuse(let text): return String(text.prefix { $0 != " " })
+        case .refuse(let refusal): return String(refusal.text.prefix { $0 != " " })
         }
     }
 

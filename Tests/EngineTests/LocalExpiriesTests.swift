@@ -7,7 +7,7 @@ import Testing
 @Suite struct `Local expiries` {
     @Test func `keep only the last time of each key`() {
         var expiries = LocalExpiries()
-        let (first, second) = (LocalKey(database: 0, bytes: [1]), LocalKey(database: 1, bytes: [1]))
+        let (first, second) = (KeyName([1], in: 0), KeyName([1], in: 1))
         expiries.examine(first, at: 10)
         expiries.examine(second, at: 20)
 

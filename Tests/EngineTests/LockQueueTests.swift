@@ -18,10 +18,10 @@ import Testing
     }
 
     private mutating func admit(_ locks: LockSet, for session: Int64, holds: Bool = true) -> Bool {
-        lockQueue.admit(locks, for: Waiter(worker: 0, session: session), holds: holds, waits: true, at: 0)
+        lockQueue.admit(locks, for: SessionAddress(worker: 0, id: session), holds: holds, waits: true, at: 0)
     }
 
-    private mutating func takeCalled() -> [Int64] { lockQueue.takeCalled().map(\.session) }
+    private mutating func takeCalled() -> [Int64] { lockQueue.takeCalled().map(\.id) }
 
     @Test mutating func `lets no transaction overtake a waiter for one of its keys`() {
         let admitted = [

@@ -7,6 +7,7 @@ import ApusProtocol
 import Testing
 
 @testable import ApusEngine
+@testable import ApusGateway
 @testable import ApusNodeSimulator
 @testable import ApusTransactions
 
@@ -139,7 +140,7 @@ private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
         let request = ReplyBuffer()
         for step in Array(repeating: steps, count: 200).joined() {
             let remote = node.client()
-            remote.session.gateway.role = .remote
+            remote.session.router = RemoteRouter(remote.session, on: node.executors[0])
             request.clear()
             request.array(2)
             request.bulk("\0step")

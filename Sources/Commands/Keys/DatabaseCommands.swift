@@ -70,7 +70,7 @@ extension KeyCommands {
 
     /// Visits about `count` keys, and returns the next cursor.
     private static func scan(from start: ScanCursor, count: Int, _ call: Call, _ visit: (Entry) -> Void) -> UInt64 {
-        guard !call.host.isForGateway else {
+        guard !call.host.isRouted else {
             var cursor = PortableCursor(number: start.number)
             cursor.advance(by: count, call, visit)
             return cursor.number
@@ -136,7 +136,7 @@ extension KeyCommands {
         tips: ["request_policy:all_shards", "response_policy:agg_sum"],
         scope: .everything
     ) { call throws(CommandError) in
-        guard call.host.isForGateway, call.isClusterEnabled else { return call.reply.integer(count(call)) }
+        guard call.host.isRouted, call.isClusterEnabled else { return call.reply.integer(count(call)) }
         var count = 0
         forEachShownSlot(call) { count += $0.count(inSlot: $1, of: call.database) }
         call.reply.integer(count)
@@ -145,7 +145,7 @@ extension KeyCommands {
     /// The gateway adds up the shards, so only the slot map decides for it. After a move, the keys of a lost slot are
     /// deleted, and those of a won slot are revealed, a moment later than the map changes.
     private static func forEachShownSlot(_ call: Call, _ body: (Keyspace, _ slot: Int) -> Void) {
-        let (host, followsMap) = (call.host, call.host.isForGateway && call.isClusterEnabled)
+        let (host, followsMap) = (call.host, call.host.isRouted && call.isClusterEnabled)
         for keyspace in call.keyspaces {
             keyspace.forEachUsedSlot(in: call.database) { slot in
                 if followsMap ? host.presence(ofSlot: slot) != .absent : !keyspace.isHidden(slot) {

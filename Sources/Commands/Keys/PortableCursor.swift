@@ -82,7 +82,7 @@ extension Call {
 
     /// Runs one step of a scan of elements, with the cursors of the gateway if the call comes from there.
     func scanPortably(from cursor: UInt64, _ step: (UInt64) -> UInt64) -> UInt64 {
-        guard host.isForGateway else { return step(cursor) }
+        guard host.isRouted else { return step(cursor) }
         let tag = seedTag(bitCount: 20)
         let next = step(cursor >> 32 == tag ? cursor & 0xFFFF_FFFF : 0)
         return next == 0 ? 0 : tag << 32 | next

@@ -19,7 +19,7 @@ public protocol CallHost: AnyObject {
     /// Whether the node runs in cluster mode.
     var isClusterEnabled: Bool { get }
     /// Whether the command comes from a client of the gateway.
-    var isForGateway: Bool { get }
+    var isRouted: Bool { get }
     func presence(ofSlot slot: Int) -> SlotPresence
     /// Whether a command that reaches beyond its keys may use keys of other slots.
     var mayUseAnySlot: Bool { get }
@@ -57,7 +57,7 @@ public protocol CallHost: AnyObject {
 }
 
 extension CallHost {
-    public var isForGateway: Bool { false }
+    public var isRouted: Bool { false }
     public func presence(ofSlot slot: Int) -> SlotPresence { .served }
     public var isInScript: Bool { false }
     public var isReplaying: Bool { false }
@@ -257,7 +257,7 @@ public final class Call {
     public var databaseCount: Int { partitions.databaseCount }
     /// Whether the node is in cluster mode and has only one database. Commands that name another database are then
     /// refused with the errors of Redis Cluster.
-    public var hasOneClusterDatabase: Bool { isClusterEnabled && databaseCount == 1 && !host.isForGateway }
+    public var hasOneClusterDatabase: Bool { isClusterEnabled && databaseCount == 1 && !host.isRouted }
     public var partitionCount: Int { partitions.count }
 
     /// Returns the entry of `key` for a command that reads, and counts a hit or a miss.

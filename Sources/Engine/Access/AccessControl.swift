@@ -24,6 +24,16 @@ public struct AccessControl {
         return accessRefusal(of: command, arguments, session, in: context, database: database)
     }
 
+    /// Like `accessRefusal`, for commands that each have their database.
+    func firstRefusal(among statements: [Statement], _ session: Session) -> String? {
+        for statement in statements {
+            let (command, arguments) = (statement.command, statement.words.arguments)
+            let refusal = accessRefusal(of: command, arguments, session, in: .toplevel, database: statement.database)
+            if let refusal { return refusal }
+        }
+        return nil
+    }
+
     /// Records the database if the queued command is SELECT, so that the next commands are checked for this database.
     func noteQueuedSelect(_ command: Command, _ arguments: Arguments, _ session: Session) {
         guard command.traits.contains(.selectsDatabase), let number = parseInteger(arguments[1]) else { return }
@@ -37,7 +47,7 @@ public struct AccessControl {
 
     public var mayReadAllKeys: Bool {
         guard let session = executor.session, isRestricted(session), let user = session.user else { return true }
-        return [user, session.gateway.entryUser ?? user].allSatisfy { user in
+        return [user, session.secondUser ?? user].allSatisfy { user in
             user.selectors.contains {
                 $0.keys.allowReadingAll
                     && $0.denial(of: executor.call.command, executor.call.arguments, database: executor.call.database)
@@ -116,9 +126,9 @@ public struct AccessControl {
     }
 
     private func denial(of command: Command, _ arguments: Arguments, _ session: Session, database: Int) -> Denial? {
-        guard isRestricted(session), !session.isForwardingTransaction(with: command) else { return nil }
+        guard isRestricted(session), session.router?.exempts(command) != true else { return nil }
         return session.user?.denial(of: command, arguments, database: database)
-            ?? session.gateway.entryUser?.denial(of: command, arguments, database: database)
+            ?? session.secondUser?.denial(of: command, arguments, database: database)
     }
 
     /// Whether the session's commands must be checked. Replayed commands, such as those of a slot import, were checked
@@ -134,6 +144,6 @@ extension Session {
         (self.user, self.isAuthenticated) = (user, isAuthenticated)
         obstacles.subtract([.unauthenticated, .restricted])
         if isAuthenticated || user.isOpen { hasHadAccess = true } else { obstacles.insert(.unauthenticated) }
-        if user.isRestricted || gateway.entryUser != nil { obstacles.insert(.restricted) }
+        if user.isRestricted || secondUser != nil { obstacles.insert(.restricted) }
     }
 }

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusProtocol
 
 /// Thread: the worker's.
 struct ConditionView {
@@ -27,7 +28,7 @@ struct ConditionView {
     private(set) var isWritableReplica = false
 
     /// Whether this node counts as a primary, but may still get changes from its former primary, or have a successor.
-    private(set) var isChangingRole = false
+    private var isChangingRole = false
     private var pauses: [Pause] = []
     /// Whether writes wait for a decision about the cluster (`Conditions.decisionCount`) or the end of a promotion.
     private var awaitsDecision = false
@@ -68,7 +69,7 @@ struct ConditionView {
         if !slowScripts.isEmpty { obstacles.insert(.besideScript) }
         if !monitors.isEmpty { obstacles.insert(.monitored) }
         if conditions.keysInTransit > 0 { obstacles.insert(.inTransit) }
-        if conditions.hasTransactions, origin.isClient { obstacles.insert(.reserved) }
+        if conditions.activeGuardCount > 0, origin.isClient { obstacles.insert(.guarded) }
     }
 
     /// Whether this primary sends Sentinel's clients away. Routing alone would let writes without keys through.
@@ -103,18 +104,6 @@ struct ConditionView {
 
     // MARK: Verdicts
 
-    enum Verdict: Equatable {
-        case run
-        /// Replies with this error, which sends the client to the primary.
-        case redirect(String)
-        case refuse(String)
-        case postpone(Postponement)
-    }
-
-    static let staleText = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
-    private static let forgottenText = "CLUSTERDOWN The cluster has forgotten this node"
-    static let loadingText = "LOADING Redis is loading the dataset in memory"
-
     /// Decides whether the state of the node lets a command run. The first rule that applies decides, in the order of
     /// Redis and Valkey:
     ///
@@ -123,34 +112,36 @@ struct ConditionView {
     /// 3. A subscriber with RESP2 may only send a few commands.
     /// 4. A loading delays it for a moment, and then refuses it.
     /// 5. A pause delays it.
-    func verdict(on command: Command, of session: Session, at now: Int64, followsRedis70: Bool) -> Verdict {
+    func verdict(on work: WorkUnit, at now: Int64, followsRedis70: Bool) -> Verdict {
+        let (command, session) = (work.command, work.session)
         if let redirection = redirectionToPrimary(of: command, session) {
             // During FAILOVER, the other node may not be the primary yet.
-            return postponement(of: .write, at: now).map { .postpone($0) } ?? .redirect(redirection)
+            return postponement(of: .write, at: now).map { .postpone($0) }
+                ?? .refuse(CommandRefusal(.redirection, redirection))
         }
-        if let refusal = refusal(of: command, session) { return .refuse(refusal) }
+        if let refusal = refusal(of: work) { return .refuse(refusal) }
         if session.obstacles.contains(.onlySubscribes), !command.isForSubscribers {
-            return .refuse(Self.refusalOfSubscriber(command))
+            return .refuse(.notForSubscribers(command))
         }
         // A replica may leave a synchronization only while its old data are complete.
         func endsLoading(_ command: Command) -> Bool {
             command.traits.contains(.endsLoading) && keepsOldData && !followsRedis70
         }
         // A container only replies that there is no such subcommand.
-        func needsData(_ command: Command) -> Bool {
+        func needsData(_ command: Command, _: Arguments) -> Bool {
             !command.flags.contains(.loading) && command.subcommands.isEmpty && !endsLoading(command)
         }
-        if obstacles.contains(.loading), session.runs(command, where: needsData) {
-            return now < loadingDelayEnd ? .postpone(.busy) : .refuse(Self.loadingText)
+        if obstacles.contains(.loading), work.contains(where: needsData) {
+            return now < loadingDelayEnd ? .postpone(.busy) : .refuse(.loading)
         }
         if obstacles.contains(.staging),
-            session.runs(command, where: { $0.flags.contains(.noAsyncLoading) && !endsLoading($0) })
+            work.contains(where: { command, _ in command.flags.contains(.noAsyncLoading) && !endsLoading(command) })
         {
-            return .refuse(Self.loadingText)
+            return .refuse(.loading)
         }
         // Replicas must confirm their offsets during a pause, too.
         guard obstacles.contains(.paused), session.replyMode != .forbidden else { return .run }
-        return postponement(of: session.flags(of: command), at: now).map { .postpone($0) } ?? .run
+        return postponement(of: work.flags, at: now).map { .postpone($0) } ?? .run
     }
 
     /// Returns the error of the first rule of `verdict`.
@@ -162,36 +153,34 @@ struct ConditionView {
     }
 
     /// Returns the error of the second rule of `verdict`.
-    func refusal(of command: Command, _ session: Session) -> String? {
+    func refusal(of work: WorkUnit) -> CommandRefusal? {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
-        let writes = session.flags(of: command).contains(.write)
+        let (command, session) = (work.command, work.session)
+        let writes = work.flags.contains(.write)
         if let writeRefusal, writes || writeRefusal.isAboutDisk && command.traits.contains(.reportsDiskFailure) {
             // After a failover, the replicas need a moment to connect. Sentinel's clients retry only after READONLY.
             let retries = writeRefusal == .tooFewReplicas && slotMap?.singleShard.sentinelName != nil
-            return retries && !session.isReadOnly ? "READONLY Not enough good replicas to write." : writeRefusal.text
+            return retries && !session.isReadOnly
+                ? CommandRefusal(.notPrimary, "READONLY Not enough good replicas to write.")
+                : CommandRefusal(writeRefusal.isAboutDisk ? .failingDisk : .tooFewReplicas, writeRefusal.text)
         }
         if writes, obstacles.contains(.readOnly) || isUnfitPrimary && !session.isReadOnly {
-            return "READONLY You can't write against a read only replica."
+            return .readOnly
         }
         // An administrator must still be able to empty and reset a forgotten node.
         guard slotMap?.isForgotten != true else {
-            return session.flags(of: command).contains(.readonly) ? Self.forgottenText : nil
+            return work.flags.contains(.readonly) ? .forgotten : nil
         }
-        let needsFreshData = obstacles.contains(.stale) && session.runs(command) { !$0.flags.contains(.stale) }
-        return needsFreshData ? Self.staleText : nil
+        let needsFreshData =
+            obstacles.contains(.stale) && work.contains { command, _ in !command.flags.contains(.stale) }
+        return needsFreshData ? .stale : nil
     }
 
-    static func refusalOfSubscriber(_ command: Command) -> String {
-        // The refusal of EXEC is a part of another error.
-        "\(command.runsTransaction ? "" : "ERR ")Can't execute '\(command.name)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
-            + "PING / QUIT / RESET are allowed in this context"
-    }
-}
-
-extension Session {
-    /// Whether `command` meets a condition. For EXEC, whether one of the queued commands does.
-    fileprivate func runs(_ command: Command, where condition: (Command) -> Bool) -> Bool {
-        guard command.runsTransaction, let transaction else { return condition(command) }
-        return transaction.queued.contains { condition($0.command) }
+    /// Why this node cannot speak for its shard; nil if it is a primary that can have no successor.
+    var authorityRefusal: CommandRefusal? {
+        if obstacles.contains(.loading) { return .loading }
+        guard let slotMap, slotMap.isPrimary, obstacles.isDisjoint(with: [.readOnly, .stale, .staging]), !isChangingRole
+        else { return .readOnly }
+        return slotMap.health == .ok ? nil : CommandRefusal(.clusterDown, "CLUSTERDOWN The cluster is down")
     }
 }

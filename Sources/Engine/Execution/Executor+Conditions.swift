@@ -4,7 +4,7 @@ public import ApusCluster
 internal import ApusCommands
 
 extension Executor {
-    public static let loadingText = ConditionView.loadingText
+    public static let loadingText = CommandRefusal.loading.text
 
     /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
     public var slotMap: SlotMap? { adopted.slotMap }
@@ -51,7 +51,7 @@ extension Executor {
         if adopted.publishedSlotMap !== former {
             slotMeter.forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
-        call.effects = recorder == nil && frame.foreignKeys == nil ? nil : call.effects ?? Effects()
+        call.effects = recorder == nil && frame.overlay == nil ? nil : call.effects ?? Effects()
         workerObstacles.replace(formerObstacles, with: adopted.obstacles, isStalled: isStalled)
         updateMeasuring()
         if core.isClusterEnabled { confirmLease() }

@@ -1,7 +1,7 @@
 // The facts that most code needs of an executor's parts, and the rules that have no state of their own.
 
 internal import ApusCluster
-internal import ApusCommands
+public import ApusCommands
 internal import ApusKeyspace
 
 extension Executor {
@@ -9,6 +9,7 @@ extension Executor {
 
     public var slotMeter: SlotMeter { SlotMeter(executor: self) }
     public var keyMeter: KeyMeter { KeyMeter(executor: self) }
+    var admission: Admission { Admission(executor: self) }
     public var access: AccessControl { AccessControl(executor: self) }
     var routing: SlotRouting { SlotRouting(executor: self) }
     public var libraries: LibraryInstaller { LibraryInstaller(executor: self) }
@@ -22,6 +23,7 @@ extension Executor {
     /// Whether the commands of a transaction or of a script are running.
     public var isInTransaction: Bool { frame.isInTransaction }
     public var isInScript: Bool { frame.isInScript }
+    public var isRouted: Bool { session?.isRouted == true }
     /// Whether changes were recorded in the present run.
     public var hasRecordedInRun: Bool { frame.hasRecorded }
 
@@ -50,6 +52,10 @@ extension Executor {
     public var statistics: CommandStatistics { _read { yield meter.statistics } }
     /// The number of error replies since the counters of INFO were reset.
     public var errorCount: Int64 { meter.statistics.errorTotal }
+
+    /// The commands of a session.
+    @inline(__always)
+    public func table(of session: Session) -> CommandTable { session.ownTable ?? core.table }
 
     // MARK: Time
 

@@ -52,7 +52,7 @@ extension Executor {
     @inline(never)
     func log() {
         call.concludeEffects()
-        if let foreignKeys = frame.foreignKeys, let effects = call.effects { divert(effects, to: foreignKeys) }
+        if let overlay = frame.overlay, let effects = call.effects { overlay.divert(effects) }
         if !call.command.keyRange.isSingle, let recorder, recorder.isMovingSlots, let effects = call.effects {
             recorder.addResults(to: effects, on: self)
         }
@@ -68,5 +68,13 @@ extension Executor {
             frame.noteRecording()
         }
         effects.removeAll()
+    }
+
+    /// Applies the argument of a PING of the primary or of the append-only file, if it is the record of a `KeyGuard`.
+    func follow(record bytes: Bytes) throws(CommandError) {
+        guard isClusterEnabled, origin.importMap == nil else { return }
+        for keyGuard in core.keyGuards {
+            if try keyGuard.replay(bytes, at: now) { return call.propagate("PING", bytes) }
+        }
     }
 }

@@ -1,21 +1,11 @@
 // Locks the partitions that a command needs, and checks whether this node serves their keys.
 
 internal import ApusCluster
-internal import ApusCommands
+public import ApusCommands
 public import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScripting
 internal import Synchronization
-
-enum Taking {
-    case taken
-    /// This node does not serve the keys: the command was answered with a redirection or an error.
-    case refused
-    /// One of the partitions is locked for other work, or the slot is being handed over.
-    case busy
-    /// As `Interruption.elsewhere`.
-    case elsewhere
-}
 
 extension Executor {
     /// Locks the partitions of a command's keys, unless the previous command has locked them already.
@@ -25,11 +15,11 @@ extension Executor {
         _ arguments: Arguments,
         _ firstKey: KeyBatch.Index,
         _ session: Session
-    ) -> Taking {
+    ) -> CommandPlacement {
         if command.keyRange.isSingle, let slot = call.preparedKeys[firstKey]?.slot,
             call.hold.covers(slot: slot) || moveHold(toSlot: slot), slotMap?.servesHere(slot) ?? true
         {
-            return .taken
+            return .here
         }
         return takeOnSlowPath(command, arguments, firstKey, session)
     }
@@ -60,11 +50,9 @@ extension Executor {
         _ arguments: Arguments,
         _ firstKey: KeyBatch.Index,
         _ session: Session
-    ) -> Taking {
+    ) -> CommandPlacement {
         let slot = call.preparedKeys[firstKey]?.slot
-        guard session.gateway.role == .none else {
-            return takeForGateway(command, arguments, isPrepared: slot != nil, session)
-        }
+        if let router = session.router { return take(command, arguments, isPrepared: slot != nil, session, by: router) }
         let needed: PartitionSet
         if let slot, command.keyRange.isSingle {
             needed = .only(core.partitions.partition(ofSlot: slot))
@@ -81,21 +69,40 @@ extension Executor {
             return .busy
         }
 
-        guard let slotMap else { return .taken }
+        guard let slotMap else { return .here }
         if let slot, command.keyRange.isComplete, slotMap.servesHere(slot),
             command.keyRange.isSingle || Self.hasOnlyKeys(of: slot, command, arguments)
         {
-            return .taken
+            return .here
         }
         if slotMap.hasWaitingSlots, let first = routing.routedKeys(of: command, arguments, session).first,
             slotMap.waitsForHandOver(first.key.slot)
         {
             return .busy
         }
-        guard let refusal = routing.redirection(of: command, arguments, session, by: slotMap) else { return .taken }
+        guard let refusal = routing.redirection(of: command, arguments, session, by: slotMap) else { return .here }
         if !refusal.showsMissingKeys { noteReplyWithoutData(to: command) }
         redirect(command, session, refusal.text)
-        return .refused
+        return .answered
+    }
+
+    /// - Parameter isPrepared: whether the request belongs to the batch, so that its arguments stay in place.
+    @inline(never)
+    private func take(
+        _ command: Command,
+        _ arguments: Arguments,
+        isPrepared: Bool,
+        _ session: Session,
+        by router: any SessionRouter
+    ) -> CommandPlacement {
+        guard router.mayRunHere(command, arguments) else { return .elsewhere }
+        let located = isPrepared ? call.locateKeys(of: command, arguments) : nil
+        let version = adopted.version
+        guard tryLock(located ?? reachablePartitions(of: command, arguments, session), for: session) else {
+            return .busy
+        }
+        guard version == adopted.version || router.mayRunHere(command, arguments) else { return .elsewhere }
+        return router.place(command, arguments)
     }
 
     /// Whether every key of the call hashes to `slot`.
@@ -241,28 +248,24 @@ extension Executor {
 
 }
 
-// MARK: - Cluster redirections
+// MARK: - Slots
 
 extension Executor {
     /// Whether a command may use keys of several slots. Those of a file or of the primary always may, because they can
     /// have run with `cluster-allow-cross-slot`.
-    var allowsCrossSlot: Bool { slotMap?.singleShard.allowsCrossSlot != false || isForGateway }
+    var allowsCrossSlot: Bool { slotMap?.singleShard.allowsCrossSlot != false || isRouted }
+
+    public func presence(ofSlot slot: Int) -> SlotPresence {
+        guard let map = slotMap, !map.servesHere(slot) else { return .served }
+        if map.owner(of: slot) == .myself { return map.migrationTarget(of: slot) == nil ? .absent : .migrating }
+        return map.importSource(of: slot) == nil ? .absent : .importing
+    }
 
     /// The directive may have been set after the command, or its transaction, has chosen its partitions.
     public var mayUseAnySlot: Bool {
         guard isClusterEnabled else { return true }
-        let hasAllKeys = isForGateway ? slotMap?.ownsAllSlots == true : allowsCrossSlot
+        let hasAllKeys = isRouted ? slotMap?.ownsAllSlots == true : allowsCrossSlot
         return hasAllKeys && call.hold.set.isSuperset(of: core.partitions.all)
     }
 
-    /// Replies to a command whose keys this node does not serve.
-    func redirect(_ command: Command, _ session: Session, _ refusal: String) {
-        // The look-up may have removed an expired key that clients wait for.
-        if call.mustHandleWaits { serveReady() }
-        if command.runsTransaction { endTransaction(session) } else { session.transaction?.isAborted = true }
-        meter.countRefusal(of: command.index)
-        let mark = reply.mark
-        reply.error(refusal)
-        countError(since: mark)
-    }
 }

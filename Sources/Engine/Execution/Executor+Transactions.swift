@@ -168,7 +168,7 @@ extension Executor {
         for watch in session.watches { unlist(.watch(watch)) }
         session.watches = []
         session.watchedKeys = []
-        session.gateway.watchesElsewhere = false
+        session.router?.watchesDidEnd()
     }
 }
 

@@ -2,7 +2,7 @@
 //
 // A command takes those of these steps that apply to it:
 //
-//     admit      may this session run it? authentication, arity, transactions, a pause (`Executor+Admission`)
+//     admit      may this session run it? authentication, arity, transactions, a pause (`Admission`)
 //     take       lock the partitions of its keys (`Executor+Taking`)
 //     confirm    does this node serve these keys? is there memory?
 //     preserve   copy the keys that a running snapshot still needs (`Executor+Snapshots`)
@@ -25,7 +25,7 @@ public enum Interruption {
     case postponed(Postponement)
     /// The last command has begun, and its reply comes later.
     case suspended
-    /// The next command of the gateway cannot run on this node (`Executor+Gateway`).
+    /// The session's router takes the next request to another node.
     case elsewhere
     /// The connection must be closed.
     case closes
@@ -186,10 +186,10 @@ public final class Executor {
             let isLarge = end &- offset > settings.largeRequestByteCount
             if isLarge != workerObstacles.isBatchLarge { setBatchLarge(isLarge) }
             defer { call.locatedKeys.removeAll() }
-            if session.gateway.role == .none {
+            if !session.isRouted {
                 prepared.prepare(requests, by: core.table, call.preparedKeys)
             } else {
-                prepareRequests(ofGateway: session)
+                prepareRequests(ofRouted: session)
             }
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
             if settings.notesUseOfData { noteBatch() }
@@ -220,7 +220,7 @@ public final class Executor {
 
     /// A choice between two tables in `run` would cost each batch a retain and a release.
     @inline(never)
-    private func prepareRequests(ofGateway session: Session) {
+    private func prepareRequests(ofRouted session: Session) {
         prepared.prepare(requests, by: table(of: session), call.preparedKeys)
     }
 
@@ -312,22 +312,22 @@ public final class Executor {
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
         let obstacles = session.obstacles.union(self.obstacles)
         if !obstacles.isEmpty || !command.flags.isDisjoint(with: .protected.union(.runsScript)) {
-            return executeWithObstacles(command, arguments, firstKey, session, obstacles)
+            return executeWithObstacles(command, arguments, firstKey, session)
         }
         if gate.mustTake {
             switch take(command, arguments, firstKey, session) {
-            case .taken:
+            case .here:
                 // The conditions may have changed before the partitions were locked.
                 if !self.obstacles.isEmpty {
-                    return executeWithObstacles(command, arguments, firstKey, session, self.obstacles)
+                    return executeWithObstacles(command, arguments, firstKey, session)
                 }
-            case .refused: return nil
+            case .answered: return nil
             case .busy: return .postponed(.busy)
             case .elsewhere: return .elsewhere
             }
         }
         if isShortOfMemory {
-            return executeShortOfMemory(command, arguments, firstKey, session)
+            return executeWithObstacles(command, arguments, firstKey, session)
         }
         if command.isQuick, settings.timesTogether {
             return performQuickly(command, arguments, firstKey, session)

@@ -26,10 +26,10 @@ struct RunFrame {
     /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
     var scriptedSlot: Int?
     /// Set while commands run on the keys of other shards.
-    var foreignKeys: ForeignKeys?
+    var overlay: (any KeyOverlay)?
     /// Whether another node has published the events of the running command.
     private(set) var isQuiet = false
-    /// Whether a change runs that the home of a transaction has recorded.
+    /// Whether a change runs that another node has recorded.
     private(set) var isInChange = false
     // These belong to tracking and to eviction. They are here because they apply to the run's locked partitions.
     var changedKeys = ChangedKeys()
@@ -67,7 +67,7 @@ struct RunFrame {
         (isInTransaction, lateReply, replyStart) = (caller.isInTransaction, caller.lateReply, caller.replyStart)
     }
 
-    /// Lets a remote session's next command run as one of a file, because the home of a transaction has recorded it.
+    /// Lets the next command run as one of a file, because another node has recorded it.
     mutating func beginChange(isQuiet: Bool) { (origin, isInChange, self.isQuiet) = (.file, true, isQuiet) }
     mutating func endChange() { (origin, isInChange, isQuiet) = (.client, false, false) }
 

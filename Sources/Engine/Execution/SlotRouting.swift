@@ -15,7 +15,7 @@ struct RoutedKey {
 }
 
 /// The reason why this node does not serve the keys of a command.
-struct Redirection {
+struct RoutingRefusal {
     /// Nil if the keys are in different slots.
     let route: Route?
     let text: String
@@ -39,13 +39,13 @@ struct SlotRouting {
         _ arguments: Arguments,
         _ session: Session,
         by map: SlotMap
-    ) -> Redirection? {
+    ) -> RoutingRefusal? {
         if map.singleShard.servesAllKeys { return nil }
         let keys = routedKeys(of: command, arguments, session)
         guard let slot = keys.first?.key.slot else { return nil }
         if keys.allSatisfy({ $0.key.slot == slot }) { return redirection(of: command, on: keys, session, by: map) }
-        guard map.singleShard.allowsCrossSlot || session.gateway.role != .none else {
-            return Redirection(route: nil, text: SlotMap.crossSlotError)
+        guard map.singleShard.allowsCrossSlot || session.isRouted else {
+            return RoutingRefusal(route: nil, text: SlotMap.crossSlotError)
         }
         for key in keys {
             if let redirection = redirection(of: command, on: [key], session, by: map) { return redirection }
@@ -55,7 +55,7 @@ struct SlotRouting {
 
     /// - Parameter keys: at least one, all in the same slot.
     func redirection(of command: Command, on keys: [RoutedKey], _ session: Session, by map: SlotMap)
-        -> Redirection?
+        -> RoutingRefusal?
     {
         let slot = keys[0].key.slot
         var traits: RequestTraits = []
@@ -63,7 +63,7 @@ struct SlotRouting {
         if flags.contains(.write) { traits.insert(.write) }
         if session.isReadOnly { traits.insert(.readOnlyClient) }
         if flags.contains(.pubsub) { traits.insert(.shardPubSub) }
-        if session.obstacles.contains(.asking) || session.gateway.options.isAsking || command.flags.contains(.asking) {
+        if session.obstacles.contains(.asking) || session.router?.isAsking == true || command.flags.contains(.asking) {
             traits.insert(.asking)
         }
         if command.traits.contains(.migratesKeys) { traits.insert(.migrate) }
@@ -76,7 +76,7 @@ struct SlotRouting {
         // While a slot moves, the key in the other database may be on either node.
         let isSplit = route == .here && !map.servesHere(slot) && !isQueued && keys.contains(where: \.changesDatabase)
         let final = isSplit ? .tryAgain : route
-        return map.errorText(final, slot: slot, for: session.view).map { Redirection(route: final, text: $0) }
+        return map.errorText(final, slot: slot, for: session.view).map { RoutingRefusal(route: final, text: $0) }
     }
 
     /// Returns the keys of a command. For EXEC, these are the keys of all queued commands.
@@ -94,10 +94,10 @@ struct SlotRouting {
     }
 
     private func presence(of keys: [RoutedKey]) -> KeyPresence {
-        var seen: Set<LocalKey> = []
+        var seen: Set<KeyName> = []
         var missing = 0
         for routed in keys
-        where seen.insert(LocalKey(database: routed.database, bytes: routed.key.bytes.array)).inserted {
+        where seen.insert(KeyName(routed.key.bytes.array, in: routed.database)).inserted {
             if !routed.isCursor, !executor.call.keyspace(of: routed.key).contains(routed.key, in: routed.database) {
                 missing += 1
             }

@@ -23,7 +23,7 @@ public final class WritableReplica {
     public var localKeyCount: Int { localKeys.count }
 
     func noteLocalChange(of key: Key, database: Int) {
-        localKeys.examine(LocalKey(database: database, bytes: key.bytes.array), at: 0)
+        localKeys.examine(KeyName(key.bytes.array, in: database), at: 0)
     }
 
     /// Removes the keys in `localKeys` that have expired. Called `hz` times per second.

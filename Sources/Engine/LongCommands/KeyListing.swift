@@ -35,7 +35,7 @@ final class KeyListing: LongWork, @unchecked Sendable {
     init(on executor: Executor, for session: Session) {
         (self.session, command, database) = (session, executor.call.command, executor.call.database)
         owned = OwnedArguments(copying: executor.call.arguments)
-        followsMap = executor.isForGateway && executor.isClusterEnabled
+        followsMap = executor.isRouted && executor.isClusterEnabled
         (reply.version, reply.limit) = (session.version, executor.settings.replyByteLimit(of: session))
         makeWalks(executor)
         executor.keyspaceObserversDidChange()
@@ -84,7 +84,7 @@ final class KeyListing: LongWork, @unchecked Sendable {
         executor.keyspaceObserversDidChange()
         guard isAwaited else { return walks = [] }
         guard walks.contains(where: \.isOutdated) || slotMap !== executor.adopted.publishedSlotMap else { return }
-        guard !executor.obstacles.contains(.loading) else { return reply.error(ConditionView.loadingText) }
+        guard !executor.obstacles.contains(.loading) else { return reply.error(CommandRefusal.loading.text) }
         makeWalks(executor)
         for (keyspace, walk) in zip(keyspaces, walks) {
             _ = walk.advance(in: keyspace, budget: .max)

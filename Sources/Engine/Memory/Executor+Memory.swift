@@ -55,51 +55,15 @@ extension Executor {
 
     // MARK: Before a command
 
-    /// Reclaims memory, then runs a command whose partitions are locked.
+    /// Reclaims memory, and returns false if that fails. Unlocks shared partitions, because keys in others may have to
+    /// be evicted.
     @inline(never)
-    func executeShortOfMemory(
-        _ command: Command,
-        _ arguments: Arguments,
-        _ firstKey: KeyBatch.Index,
-        _ session: Session
-    ) -> Interruption? {
-        settle()
-        guard makeRoom(for: command, session) else { return refuseForMemory(command, session) }
-        switch retake(command, arguments, session) {
-        case .taken: break
-        case .refused: return nil
-        case .busy: return .postponed(.busy)
-        case .elsewhere: return .elsewhere
-        }
-        // Meanwhile, a pause may have begun, or the command's keys may be in transit.
-        guard obstacles.isEmpty else {
-            return executeWithObstacles(command, arguments, firstKey, session, session.obstacles.union(obstacles))
-        }
-        readCounter()
-        return perform(command, arguments, firstKey, session)
-    }
-
-    /// Reclaims memory before `command` runs. Returns false if that fails and the command has the flag `denyoom`.
-    /// Unlocks the partitions, because keys in other partitions may have to be evicted.
-    @inline(never)
-    func makeRoom(for command: Command, _ session: Session) -> Bool {
+    func makeRoom() -> Bool {
         release()
-        defer { readCounter() }
         evictor.reclaimBeforeCommand()
-        return !evictor.isExhausted || !session.flags(of: command).contains(.denyoom)
-    }
-
-    /// Locks the partitions of a command again after memory was reclaimed. Its slot may have moved meanwhile.
-    func retake(_ command: Command, _ arguments: Arguments, _ session: Session) -> Taking {
         if !core.partitions.isShared { takeEverything() }
-        return gate.mustTake ? take(command, arguments, .none, session) : .taken
-    }
-
-    /// Refuses a command for lack of memory.
-    func refuseForMemory(_ command: Command, _ session: Session) -> Interruption? {
-        if !core.partitions.isShared { takeEverything() }
-        guard let message = CommandError.outOfMemory.message?.description else { return nil }
-        return refuse(command, session, message)
+        readCounter()
+        return !evictor.isExhausted
     }
 
     /// The bytes that a key may take if the running command moves it here from another node of the cluster. Nil if the

@@ -56,7 +56,7 @@ public final class Broker {
     }
 
     /// Whether a command must wait because it may cause messages, and too many are on their way to workers or nodes.
-    func waitsForSubscribers(_ command: Command, _ session: Session) -> Bool {
+    func waitsForSubscribers(_ flags: CommandFlags) -> Bool {
         var senders: CommandFlags = executor.host.isBusCongested ? .mayReplicate : []
         if core.isCongested {
             senders.formUnion(
@@ -69,7 +69,7 @@ public final class Broker {
         }
         // A worker that loads a file delivers no messages meanwhile.
         guard !executor.isReplaying || executor.isFollowing else { return false }
-        return !session.flags(of: command).isDisjoint(with: senders)
+        return !flags.isDisjoint(with: senders)
     }
 
     /// Pushes a published message to its subscribers on this worker.
@@ -80,7 +80,7 @@ public final class Broker {
         guard !delivery.list.subscriptions.isEmpty else { return }
         let frame = delivery.content.frame()
         for subscription in delivery.list.subscriptions where subscription.start < delivery.number {
-            guard !delivery.isCopy || subscription.session.gateway.role == .none else { continue }
+            guard !delivery.isCopy || !subscription.session.isRouted else { continue }
             if view == nil || view == subscription.session.view { executor.host.push(frame, to: subscription.session) }
         }
     }
@@ -123,7 +123,7 @@ public final class Broker {
             guard let channel = list.subscriptions.first?.channel else { continue }
             let name = channel.name.bytes
             guard !name.withBytes({ map.isMine(hashSlot(of: $0)) }) else { continue }
-            for subscription in list.subscriptions where subscription.session.gateway.role == .none {
+            for subscription in list.subscriptions where !subscription.session.isRouted {
                 let session = subscription.session
                 name.withBytes { unsubscribe(session, from: $0, .sharded) }
                 let notice = ReplyBuffer(capacity: 128)
@@ -173,6 +173,19 @@ extension Session {
     public final func subscriptionCount(_ kind: ChannelKind) -> Int { subscriptions?[kind].count ?? 0 }
     /// The estimated memory of the client's subscriptions, in bytes.
     public final var subscriptionByteCount: Int { subscriptions?.byteCount ?? 0 }
+
+    public final func isSubscribed(to name: Bytes, _ kind: ChannelKind) -> Bool {
+        subscriptions?[kind][HashableBytes(name)] != nil
+    }
+
+    /// The words of commands that make the same subscriptions. Each has one, which a user may be denied alone.
+    public final var subscribingRequests: [[[UInt8]]] {
+        [(ChannelKind.plain, "SUBSCRIBE"), (.pattern, "PSUBSCRIBE"), (.sharded, "SSUBSCRIBE")].flatMap {
+            kind,
+            command in
+            (subscriptions?[kind].names ?? []).map { [Array(command.utf8), $0] }
+        }
+    }
 
     /// Notes whether the client is a subscriber. With RESP2, it may then only send a few commands, because it could not
     /// tell their replies from messages.

@@ -47,7 +47,7 @@ public struct KeyEventPublisher {
     private func publishesEvents(of key: Bytes, database: Int) -> Bool {
         // The keys of a slot that is being moved here do not exist for clients yet.
         !executor.core.channels.isEmpty && executor.origin.importMap == nil && !executor.frame.isQuiet
-            && executor.frame.foreignKeys?.isStandIn(key, in: database) != true
+            && executor.frame.overlay?.hidesEvents(of: key, in: database) != true
     }
 
     /// Sets which events of keys are published. All partitions must be locked.

@@ -64,39 +64,7 @@ extension Executor {
         guard let command = table(of: session).command(for: arguments) else { return refuseUnknown(arguments, session) }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
         if command.usesData { frame.dataUse = adopted.isWithoutSlots ? .withoutSlots : .certain }
-        return executeWithObstacles(command, arguments, .none, session, session.obstacles.union(obstacles))
-    }
-
-    /// How slow scripts affect a command.
-    enum Hindrance {
-        /// The command must work during a slow script, like SCRIPT KILL. It locks no partitions.
-        case runsUnlocked
-        case refused(String)
-        case postponed
-    }
-
-    /// Returns how slow scripts affect the command; nil if it can run as usual.
-    func hindrance(for command: Command, _ arguments: Arguments, _ session: Session) -> Hindrance? {
-        // This worker is stalled, but no script is slow at present.
-        guard let first = adopted.slowScripts.first else {
-            let logsIn = command.flags.contains(.noAuth) && !command.flags.contains(.transactional)
-            guard session.transaction == nil else { return .postponed }
-            if logsIn || command.traits.contains(.runsBesideScripts) { return .runsUnlocked }
-            return core.runsScriptsConcurrently && command.suitsConcurrentScripts ? nil : .postponed
-        }
-        if command.flags.contains(.allowBusy) || command.traits.contains(.runsBesideScripts), command.keys.isEmpty {
-            let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
-            return isQueued ? .refused(first.busyText) : .runsUnlocked
-        }
-        if obstacles.contains(.loading), !command.flags.contains(.loading) { return .refused(Self.loadingText) }
-        let needed = reachablePartitions(of: command, arguments, session)
-        let blocker = adopted.slowScripts.first {
-            $0.partitions == core.partitions.all || !$0.partitions.isDisjoint(with: needed)
-        }
-        if let blocker { return .refused(blocker.busyText) }
-        let commands = command.runsTransaction ? session.transaction?.queued.map(\.command) ?? [] : [command]
-        let isHindered = commands.contains { $0.needsWholeWorker || isStalled && $0.group == .scripting }
-        return isHindered ? .refused(first.busyText) : nil
+        return executeWithObstacles(command, arguments, .none, session)
     }
 
     /// Like `partitions`, but includes those in which SCAN may continue.
@@ -104,33 +72,6 @@ extension Executor {
         if case .cursor = command.scope { core.partitions.all } else { partitions(of: command, arguments, session) }
     }
 
-    func execute(_ command: Command, _ arguments: Arguments, _ session: Session, despite hindrance: Hindrance)
-        -> Interruption?
-    {
-        switch hindrance {
-        case .postponed: return .postponed(.busy)
-        case .refused(let text): return refuse(command, session, text)
-        case .runsUnlocked:
-            let mark = reply.mark
-            defer { mute(session, since: mark) }
-            readCounter()
-            return perform(command, arguments, .none, session)
-        }
-    }
-}
-
-extension Command {
-    /// Administration may need all workers, and MIGRATE needs all partitions at its end.
-    fileprivate var needsWholeWorker: Bool { flags.contains(.admin) || traits.contains(.migratesKeys) }
-
-    /// Whether it concerns only its connection, or keys whose locks keep it apart from a script.
-    fileprivate var suitsConcurrentScripts: Bool {
-        switch scope {
-        case .keys, .keysAndBeyond, .keysAndCompanions: !keys.isEmpty && !needsWholeWorker
-        case .nothing: group == .connection && !needsWholeWorker
-        default: false
-        }
-    }
 }
 
 extension Message {

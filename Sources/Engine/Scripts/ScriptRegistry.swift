@@ -4,7 +4,7 @@
 // snapshot has them as they were when it began, and they do not change while a script runs.
 
 internal import ApusCommands
-internal import ApusProtocol
+public import ApusProtocol
 internal import ApusScripting
 internal import Synchronization
 
@@ -25,7 +25,7 @@ public final class ScriptRegistry: Sendable {
         var evictionCount = 0
     }
 
-    static let missingText = "NOSCRIPT No matching script. Please use EVAL."
+    package static let missingText = "NOSCRIPT No matching script. Please use EVAL."
 
     private let state = Mutex(State())
     private let changeCount = Atomic<Int>(0)
@@ -129,4 +129,14 @@ public final class ScriptRegistry: Sendable {
     public func removeLibraries() { change { $0.libraries = Libraries() } }
     public func adoptStaged() { change { ($0.libraries, $0.staged) = ($0.staged, Libraries()) } }
     public func discardStaged() { change { $0.staged = Libraries() } }
+}
+
+extension ScriptRegistry {
+    /// Returns the source of a stored script.
+    public func source(ofScript digest: Bytes) -> [UInt8]? { program(digest: digest)?.source }
+
+    /// Stores a script that another node has compiled.
+    public func remember(_ source: Bytes) {
+        if let script = try? script(source, as: .source), script.isNew { add(script.program, isEvictable: true) }
+    }
 }

@@ -5,7 +5,6 @@ internal import ApusCommands
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScripting
-internal import ApusTransactions
 internal import Synchronization
 
 extension ScriptRunner: ScriptHost {
@@ -18,7 +17,7 @@ extension ScriptRunner: ScriptHost {
         guard let command = command(for: arguments) else {
             return refuse("ERR Unknown Redis command called from script")
         }
-        if let refusal = admit(command, arguments, run) ?? take(command, arguments, run) ?? noteWrite(command, run) {
+        if let refusal = admit(command, arguments, run) ?? noteWrite(command, run) {
             executor.meter.countRefusal(of: command.index)
             return refuse(refusal)
         }
@@ -64,22 +63,16 @@ extension ScriptRunner: ScriptHost {
             return "ERR Wrong number of args calling Redis command from script"
         }
         guard isAllowed(command) else { return "ERR This Redis command is not allowed from script" }
-        if executor.obstacles.contains(.stale), !command.flags.contains(.stale) {
-            return "ERR Can not execute the command on a stale replica"
-        }
-        if session.obstacles.contains(.restricted),
-            let refusal = executor.access.accessRefusal(of: command, arguments, session, in: .lua)
-        {
-            return refusal
-        }
-        if run.isReadOnly, !command.flags.isDisjoint(with: [.write, .mayReplicate]) {
-            return "ERR Write commands are not allowed from read-only scripts."
-        }
-        // A script that has begun to write is not stopped by the next checks, which would leave it half done.
-        guard command.flags.contains(.write), !run.hasWritten else { return nil }
-        if let refusal = executor.adopted.refusal(of: command, session) { return refusal }
-        return run.isOutOfMemory && command.flags.contains(.denyoom)
-            ? CommandError.outOfMemory.message?.description : nil
+        var work = WorkUnit(
+            .scriptCall(arguments, isReadOnly: run.isReadOnly, hasWritten: run.hasWritten),
+            command,
+            of: session
+        )
+        work.isOutOfMemory = run.isOutOfMemory
+        if case .refuse(let refusal) = executor.admission.verdictBeforeLocking(on: work) { return refusal.text }
+        if let error = take(command, arguments, run) { return error }
+        if case .refuse(let refusal) = executor.admission.verdict(on: work) { return refusal.text }
+        return nil
     }
 
     private func isAllowed(_ command: Command) -> Bool {
@@ -105,9 +98,9 @@ extension ScriptRunner: ScriptHost {
     /// otherwise.
     private func take(_ command: Command, _ arguments: Arguments, _ present: Run) -> String? {
         guard executor.isClusterEnabled else {
-            return lockMore(for: command, arguments) ?? transitRefusal(of: command, arguments)
+            return lockMore(for: command, arguments)
         }
-        if command.needsAllShards, executor.isForGateway, executor.slotMap?.ownsAllSlots == false {
+        if command.needsAllShards, executor.isRouted, executor.slotMap?.ownsAllSlots == false {
             return "ERR \(command.name.uppercased()) needs all shards, and the gateway runs a script on one"
         }
         var (slot, isOneSlot): (Int?, Bool) = (nil, true)
@@ -119,16 +112,15 @@ extension ScriptRunner: ScriptHost {
         let isLocked = if case .everything = command.scope { false } else { isOwnSlot }
         if !isLocked, let refusal = lockMore(for: command, arguments) { return refusal }
         if !isOwnSlot { noteOtherSlots(of: command, arguments, present) }
-        if let refusal = transitRefusal(of: command, arguments) { return refusal }
         guard let slot, let map = executor.slotMap else { return nil }
-        if let foreignKeys = executor.frame.foreignKeys {
+        if let overlay = executor.frame.overlay {
             var isOffered = true
             command.forEachKey(
                 in: arguments,
                 selected: executor.call.database,
                 databaseCount: executor.call.databaseCount
             ) {
-                isOffered = isOffered && foreignKeys.offers(KeyName(arguments[$0].array, in: $1), under: map)
+                isOffered = isOffered && overlay.offers(KeyName(arguments[$0].array, in: $1), under: map)
             }
             // The other keys of a pattern have not come with the copy.
             return isOffered && (map.servesHere(slot) || !command.reachesBeyondKeys(arguments))
@@ -166,12 +158,12 @@ extension ScriptRunner: ScriptHost {
         if isOther { program.usesOtherSlots.store(true, ordering: .relaxed) }
     }
 
-    private func refusal(for redirection: Redirection) -> String {
+    private func refusal(for redirection: RoutingRefusal) -> String {
         switch redirection.route {
         case .down?: "ERR Script attempted to execute a command while the cluster is down"
         case .downForWrites?: "ERR Script attempted to execute a write command while the cluster is down and readonly"
         case .readOnly?: redirection.text
-        case _ where executor.isForGateway: Self.otherShardText
+        case _ where executor.isRouted: Self.otherShardText
         default: "ERR Script attempted to access a non local key in a cluster node"
         }
     }
@@ -189,24 +181,17 @@ extension ScriptRunner: ScriptHost {
         script?.program.needsAllPartitions.store(true, ordering: .relaxed)
         // Two such scripts would wait for each other until both fail.
         let scripts = executor.core.scripts
-        if needed == all, scripts.isOneTakingAll.exchange(true, ordering: .relaxed) { return Self.keysInUseText }
+        if needed == all, scripts.isOneTakingAll.exchange(true, ordering: .relaxed) {
+            return CommandRefusal.undeclaredKeysInUse.text
+        }
         defer { if needed == all { scripts.isOneTakingAll.store(false, ordering: .relaxed) } }
-        guard wait(until: { call.hold.tryExtend(to: needed, at: call.now) }) else { return Self.keysInUseText }
+        guard wait(until: { call.hold.tryExtend(to: needed, at: call.now) }) else {
+            return CommandRefusal.undeclaredKeysInUse.text
+        }
         slow?.partitions = call.hold.set
         executor.didTake()
         return nil
     }
-
-    /// Returns an error if the command uses `KeysInTransit`. A script waits for keys in transit before it begins. So it
-    /// finds such keys only in partitions that it locks later, or after MIGRATE has paused its transaction. It
-    /// finds reserved keys only in the first run that uses other slots than the declared ones.
-    private func transitRefusal(of command: Command, _ arguments: Arguments) -> String? {
-        executor.obstacles.contains(.inTransit) && executor.touchesTransit(command, arguments)
-            || executor.touchesLockedKey(command, arguments)
-            ? Self.keysInUseText : nil
-    }
-
-    private static let keysInUseText = "TRYAGAIN Another command is using keys that the script has not declared"
 
     // MARK: Waiting for other threads
 

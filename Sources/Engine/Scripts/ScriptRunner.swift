@@ -5,7 +5,7 @@
 
 internal import ApusCommands
 internal import ApusKeyspace
-internal import ApusProtocol
+public import ApusProtocol
 internal import ApusScripting
 internal import Synchronization
 
@@ -129,7 +129,7 @@ final class ScriptRunner {
             arguments: arguments,
             isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
             isOutOfMemory: script.flags == nil
-                && (executor.isOutOfMemory || executor.frame.foreignKeys?.isOutOfMemory == true),
+                && (executor.isOutOfMemory || executor.frame.overlay?.isOutOfMemory == true),
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
         slowFrom = executor.meter.lastReading &+ executor.settings.busyTicks
@@ -156,7 +156,7 @@ final class ScriptRunner {
             throw ScriptError("Can not run script on cluster, 'no-cluster' flag is set.")
         }
         if executor.obstacles.contains(.stale), script.flags?.contains(.allowStale) != true {
-            throw ScriptError(text: ConditionView.staleText)
+            throw ScriptError(text: CommandRefusal.stale.text)
         }
         if script.flags?.contains(.noWrites) == false, command.flags.contains(.readonly) {
             throw ScriptError("Can not execute a script with write flag using *_ro command.")
@@ -261,6 +261,14 @@ extension Executor {
 
     /// The memory of this worker's two Lua environments, in bytes.
     public var luaBytes: (scripts: Int, functions: Int) { scriptRunner.usedBytes }
+
+    /// Stores the script of a forwarded EVAL, so that EVALSHA can run it on any shard.
+    public func rememberScript(_ source: Bytes) {
+        guard !isStalled, let script = try? core.scripts.script(source, as: .source), script.isNew,
+            (try? scriptRunner.compile(script)) != nil
+        else { return }
+        core.scripts.add(script.program, isEvictable: true)
+    }
 
     /// Frees the code of removed scripts and libraries. Called at each tick.
     public func sweepScripts() { scriptRunner.sweep() }

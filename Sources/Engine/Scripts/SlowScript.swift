@@ -33,6 +33,7 @@ final class SlowScript: Sendable {
     var kind: ScriptEnvironment.Kind { script.program.kind }
     var killCommand: String { kind == .scripts ? "SCRIPT KILL" : "FUNCTION KILL" }
     var busyText: String { "BUSY Redis is busy running a script. You can only call \(killCommand) or SHUTDOWN NOSAVE." }
+    var refusal: CommandRefusal { CommandRefusal(.slowScript, busyText) }
     var isKilled: Bool { state.load(ordering: .relaxed) == .killed }
 
     /// Returns false if the script was killed.

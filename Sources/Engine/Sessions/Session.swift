@@ -33,6 +33,8 @@ open class Session {
     public internal(set) final var hasHadAccess: Bool
     /// A copy of the client's user; nil for the primary and for files, which have all rights.
     public internal(set) final var user: User? { didSet { profileDidChange() } }
+    /// Further rights that must allow each command, too. `setUser` must follow a change.
+    public final var secondUser: User?
     /// Whether the client sent READONLY.
     public final var isReadOnly = false
     /// Whether the client's commands do not count as accesses (CLIENT NO-TOUCH).
@@ -45,7 +47,7 @@ open class Session {
     /// The watched keys, with one `Watch` for each WATCH command that has added keys.
     public internal(set) final var watches: [Watch] = []
     /// The keys of all `watches`. A key is watched only once.
-    final var watchedKeys: Set<Watch.WatchedKey> = []
+    public internal(set) final var watchedKeys: Set<KeyName> = []
     /// The subscriptions to channels and patterns; nil if there are none.
     final var subscriptions: Subscriptions? { didSet { subscriptionsDidChange() } }
     /// Whether the client is subscribed to a channel or a pattern.
@@ -79,8 +81,11 @@ open class Session {
     public final var commandCount: Int64 = 0
     /// The commands of this session, if they are not those of the node. The node keeps the table alive.
     @safe public final unowned(unsafe) var ownTable: CommandTable?
-    public final var gateway = GatewayState()
-    /// Changes with each setting that the remote sessions of a client share.
+    /// Nil for an ordinary client.
+    package final var router: (any SessionRouter)? { didSet { isRouted = router != nil } }
+    /// Whether there is a `router`. This is cheaper than a look at it.
+    public private(set) final var isRouted = false
+    /// Changes with each setting that another node needs to run commands for the client.
     public private(set) final var profileVersion = 0
 
     public enum ReplyMode: Sendable {
@@ -127,8 +132,8 @@ open class Session {
         static let paused = Obstacles(rawValue: 1 << 9)
         /// Keys are in transit.
         static let inTransit = Obstacles(rawValue: 1 << 10)
-        /// Transactions across shards may have reserved keys.
-        static let reserved = Obstacles(rawValue: 1 << 27)
+        /// A `KeyGuard` may withhold keys.
+        static let guarded = Obstacles(rawValue: 1 << 27)
         /// Requests are measured for COMMANDLOG, or their keys are counted for HOTKEYS.
         static let measured = Obstacles(rawValue: 1 << 24)
         /// Clients that follow redirections are sent to the primary.
@@ -175,6 +180,9 @@ open class Session {
 
     /// Whether the client may use DEBUG.
     open var mayDebug: Bool { true }
+
+    /// Whether only the rights of the user can keep the next request from being forwarded.
+    public final var mayForwardDirectly: Bool { obstacles.isSubset(of: .restricted) && partial.isUntouched }
 
     public final var sessionAddress: SessionAddress { SessionAddress(worker: worker, id: id) }
 

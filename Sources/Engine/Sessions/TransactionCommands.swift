@@ -7,7 +7,7 @@ internal import ApusProtocol
 public enum TransactionCommands {
     public static let all = [multi, exec, discard, watch, unwatch]
 
-    static let multi = Command(
+    public static let multi = Command(
         "multi",
         "Begins a transaction. The next commands are queued until EXEC.",
         arity: .exactly(1),
@@ -70,7 +70,7 @@ public enum TransactionCommands {
         var items: [Watch.Item] = []
         for index in 1..<call.arguments.count {
             let key = call.key(index)
-            let watched = Watch.WatchedKey(database: call.database, bytes: key.bytes.array)
+            let watched = KeyName(key.bytes.array, in: call.database)
             guard session.watchedKeys.insert(watched).inserted else { continue }
             let wasThere = call.keyspace(of: key).contains(key, in: call.database)
             let partition = call.executor.core.partitions.partition(ofSlot: key.slot)

@@ -9,13 +9,9 @@ internal import Synchronization
 /// Thread: any. Each partition lists the watches of its keys, and a change marks them as broken. A watch that has ended
 /// may stay listed for a while.
 public final class Watch: Sendable {
-    struct WatchedKey: Hashable, Sendable {
-        let database: Int
-        let bytes: [UInt8]
-    }
 
     struct Item: Sendable {
-        let key: WatchedKey
+        let key: KeyName
         let partition: Int
         /// Whether the key existed when WATCH ran. If such a key has expired at EXEC, this counts as a change.
         let wasThere: Bool
@@ -45,7 +41,7 @@ public final class Watch: Sendable {
 
 /// The watches of one partition's keys. Guarded by its lock.
 struct WatchRegistry {
-    private var watches: [Watch.WatchedKey: [Watch]] = [:]
+    private var watches: [KeyName: [Watch]] = [:]
 
     var isEmpty: Bool { watches.isEmpty }
     var keyCount: Int { watches.count }
@@ -63,7 +59,7 @@ struct WatchRegistry {
 
     func keyDidChange(_ key: Bytes, database: Int) {
         guard !isEmpty else { return }
-        watches[Watch.WatchedKey(database: database, bytes: key.array)]?.forEach { $0.markBroken() }
+        watches[KeyName(key.array, in: database)]?.forEach { $0.markBroken() }
     }
 
     /// Breaks the watches of the affected keys that exist in a database, or in any database if `database` is nil.

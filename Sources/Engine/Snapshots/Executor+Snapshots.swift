@@ -133,13 +133,9 @@ extension Executor {
 
     /// Whether a command or transaction must wait for a moment, because it may cause copies while many wait to be
     /// written. It waits once, for at most `longestDelay`.
-    func waitsForSnapshot(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
-        guard snapshot?.slowsCommands(at: now) == true else { return false }
-        let causesCopies =
-            command.runsTransaction
-            ? session.transaction?.queued.contains { mayCauseCopies($0.command, $0.arguments.arguments) } ?? false
-            : mayCauseCopies(command, arguments)
-        guard causesCopies else { return false }
+    func waitsForSnapshot(_ work: WorkUnit) -> Bool {
+        guard snapshot?.slowsCommands(at: now) == true, work.contains(where: mayCauseCopies) else { return false }
+        let session = work.session
         if session.delayEnd == 0 { session.delayEnd = now + Self.longestDelay }
         if now < session.delayEnd { return true }
         session.delayEnd = 0

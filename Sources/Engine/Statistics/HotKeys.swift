@@ -25,13 +25,13 @@ public final class HotKeys: Sendable {
         var settings = (capacity: 0, percent: 1, milliseconds: 1000)
         var start: Int64 = 0
         /// A new key inherits the count of the key that it replaces. So its count may be too high by `inherited`.
-        var counters: [LocalKey: (count: Int, inherited: Int)] = [:]
+        var counters: [KeyName: (count: Int, inherited: Int)] = [:]
         var sampleCount = 0
         var report = Report()
 
         mutating func begin(at time: Int64) { (start, counters, sampleCount) = (time, [:], 0) }
 
-        mutating func count(_ key: LocalKey) {
+        mutating func count(_ key: KeyName) {
             sampleCount += 1
             if counters[key] == nil, counters.count >= settings.capacity {
                 guard let least = counters.min(by: { $0.value.count < $1.value.count }) else { return }
@@ -90,17 +90,17 @@ public final class HotKeys: Sendable {
         }
     }
 
-    func count(_ key: LocalKey, at now: Int64) {
+    func count(_ key: KeyName, at now: Int64) {
         state.withLock { state in
             state.advance(to: now)
             state.count(key)
         }
     }
 
-    func remove(where isGone: (LocalKey) -> Bool) {
+    func remove(where isGone: (KeyName) -> Bool) {
         state.withLock { state in
             state.counters = state.counters.filter { !isGone($0.key) }
-            state.report.keys.removeAll { isGone(LocalKey(database: $0.database, bytes: $0.name)) }
+            state.report.keys.removeAll { isGone(KeyName($0.name, in: $0.database)) }
         }
     }
 }
@@ -114,7 +114,7 @@ extension KeyMeter {
                 return
             }
             executor.core.hotKeys.count(
-                LocalKey(database: session.database, bytes: arguments[index].array),
+                KeyName(arguments[index].array, in: session.database),
                 at: executor.host.steadyMilliseconds
             )
         }

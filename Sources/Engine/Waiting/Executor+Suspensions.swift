@@ -5,7 +5,7 @@
 
 internal import ApusCommands
 internal import ApusKeyspace
-internal import ApusProtocol
+public import ApusProtocol
 
 /// Why a session waits.
 public enum Suspension {
@@ -19,7 +19,7 @@ public enum Suspension {
     case longCommand(AnyObject)
     /// Its command is still on the worker's stack, while the worker serves others (`Executor+Stalls`).
     case stalled
-    /// The gateway has passed its commands on.
+    /// Its router has passed its commands on.
     case forwarded
 }
 
@@ -56,6 +56,20 @@ extension Executor {
         host.resume(session, with: reply)
     }
 
+    /// Ends the suspension of a client whose forwarded commands are done. Removes a reply that it does not want.
+    public func endForwarding(of session: Session, _ reply: ReplyBuffer) {
+        session.suspension = nil
+        // Without a reply, the command has yet to run here.
+        if !reply.isEmpty, session.omitsReply() { reply.clear() }
+    }
+
+    /// Lets a session try again whose turn has come.
+    func resumePostponed(_ id: Int64) {
+        guard let session = host.session(id), case .postponed(.conditions) = session.suspension else { return }
+        waitingRoom.remove(session, postponedFor: .conditions)
+        resume(session)
+    }
+
     /// Whether the worker's next turn must try commands again.
     public var hasBusySessions: Bool { waitingRoom.hasBusySessions }
 
@@ -85,14 +99,15 @@ extension Executor {
         case .keys(let wait):
             waitingRoom.remove(wait)
             guard wait.tryEnd() else { break }
-            // The removal of a remote session's wait may signal others, which no running command must do.
+            // The removal of a wait that only signals may signal others, which no running command must do.
             if wait.onlySignals { waitingRoom.deferRemoval(of: .wait(wait)) } else { unlist(.wait(wait)) }
         case .parts(let late): late.abandon()
         case .longCommand, .stalled, .forwarded, nil: break  // The work goes on, and its reply is dropped.
         }
         session.transaction = nil
         unwatch(session)
-        leaveTransactions(session)
+        session.router?.sessionDidEnd()
+        for keyGuard in core.keyGuards { keyGuard.sessionDidEnd(session.sessionAddress, at: now) }
         broker.endSubscriptions(of: session)
         if session.tracking != nil { tracker.setTracking(nil, for: session) }
     }

@@ -5,10 +5,16 @@ public import ApusKeyspace
 internal import ApusProtocol
 
 extension Executor {
-    /// Whether a command must wait because it may touch a key in transit.
-    func waitsForTransit(_ command: Command, _ arguments: Arguments, _ session: Session) -> Bool {
-        guard command.runsTransaction else { return touchesTransit(command, arguments) }
-        return session.transaction?.queued.contains { touchesTransit($0.command, $0.arguments.arguments) } ?? false
+    /// Whether work must wait because it may touch a key in transit.
+    func waitsForTransit(_ work: WorkUnit) -> Bool {
+        if work.contains(where: touchesTransit) { return true }
+        guard case .part(let part) = work.kind else { return false }
+        return part.keys.contains { name in
+            name.bytes.withBytes { bytes in
+                let key = core.partitions.key(bytes)
+                return observers(of: key).transit.contains(key.hash)
+            }
+        }
     }
 
     func touchesTransit(_ command: Command, _ arguments: Arguments) -> Bool {
@@ -55,7 +61,7 @@ extension Executor {
     }
 
     /// Makes the next `serveReady` retry the blocked commands that were deferred because of keys in transit or
-    /// reserved keys in the locked partitions.
+    /// guarded keys in the locked partitions.
     public func resumeDeferred() {
         call.hold.set.forEach { if core.observers[$0].waits.resumeDeferred() { call.mustHandleWaits = true } }
     }

@@ -3,7 +3,7 @@
 //
 // Changed keys are noted while a command runs. After the command, or after the whole transaction, the clients that wait
 // for these keys are served in the order in which they came, before the partitions are unlocked. A client whose command
-// uses reserved keys or keys in transit is served later.
+// uses guarded keys or keys in transit is served later.
 
 internal import ApusCluster
 public import ApusCommands
@@ -22,12 +22,12 @@ extension Executor {
     func attend(_ session: Session, since mark: Int, ticks: UInt64) -> Bool {
         if let request = call.waitRequest {
             call.waitRequest = nil
-            if let slotMap, slotMap.health == .fail, session.gateway.role == .none {
+            if let slotMap, slotMap.health == .fail, !session.isRouted {
                 // `cluster-allow-reads-when-down` allows the read, but the awaited write may never come.
                 slotMap.errorText(.down, slot: 0, for: session.view).map { reply.error($0) }
             } else {
-                let wait = Wait(request, call.command, call.arguments, session, ticks: ticks, on: self)
-                if wait.onlySignals { announce(request) }
+                let signal = session.router?.beginWait(request)
+                let wait = Wait(request, call.command, call.arguments, session, ticks: ticks, signal: signal, on: self)
                 suspend(session, for: .keys(wait))
             }
         }
@@ -89,11 +89,11 @@ extension Executor {
             let key = core.partitions.key(bytes)
             let keyspace = call.keyspace(of: key)
             let type = { keyspace.lookUp(key, in: item.key.database, touching: false)?.type }
-            var (index, present, remoteSessionCount) = (0, type(), 0)
+            var (index, present, signalCount) = (0, type(), 0)
             while let wait = core.observers[partition].waits.wait(at: index, for: item.key, isGone: present == nil) {
                 if present == wait.type || wait.alsoOnDeletion,
                     wait.onlySignals
-                        ? signal(wait, earlierCount: &remoteSessionCount)
+                        ? signal(wait, earlierCount: &signalCount)
                         : tryAgain(wait, item, in: partition, isGone: present != wait.type)
                 {
                     present = type()
@@ -111,9 +111,7 @@ extension Executor {
         call.database = wait.database
         // On a replica, only the primary's commands may take elements.
         if isFollowing, wait.command.flags.contains(.write) { return false }
-        if obstacles.contains(.inTransit) && touchesTransit(wait.command, wait.arguments)
-            || touchesLockedKey(wait.command, wait.arguments)
-        {
+        if admission.areKeysInUse(wait.command, wait.arguments) {
             core.observers[partition].waits.putOff(item)
             return false
         }

@@ -49,8 +49,8 @@ public final class Wait: Timed, @unchecked Sendable {
     let version: UInt8
     let notesAccess: Bool
     let tracksKeys: Bool
-    /// Whether it belongs to a remote session, which is signalled instead of served. Its entry node has the deadline.
-    let onlySignals: Bool
+    /// Set if the client is signalled instead of served. Its router then has the deadline.
+    let signal: WaitSignal?
     /// When its client has begun to wait, in steady milliseconds.
     let start: Int64
     /// Whether it continues an earlier wait of its client.
@@ -70,6 +70,7 @@ public final class Wait: Timed, @unchecked Sendable {
         _ arguments: Arguments,
         _ session: Session,
         ticks: UInt64,
+        signal: WaitSignal?,
         on executor: Executor
     ) {
         let partitions = executor.core.partitions
@@ -94,16 +95,17 @@ public final class Wait: Timed, @unchecked Sendable {
         self.partitions = needed
         type = request.type
         alsoOnDeletion = request.alsoOnDeletion
-        onlySignals = session.gateway.role == .remote
-        let waited = Int64(session.gateway.options.waitedMilliseconds)
+        self.signal = signal
+        let waited = signal?.waitedMilliseconds ?? 0
         (start, isResumed) = (executor.now - waited, waited > 0)
-        end = onlySignals ? nil : request.deadline.map(executor.steadyTime)
+        end = signal != nil ? nil : request.deadline.map(executor.steadyTime)
         retryTime = request.retryTime.map(executor.steadyTime)
         self.ticks = ticks
         (database, version, notesAccess) = (session.database, session.version, !session.isNoTouch)
         tracksKeys = session.tracking?.remembersKeys == true && command.flags.contains(.readonly)
     }
 
+    var onlySignals: Bool { signal != nil }
     var arguments: Arguments { owned.arguments }
 
     /// When the client's worker must time the command out or run it again, in steady milliseconds; nil for never.

@@ -33,7 +33,7 @@ final class SubscriptionMirror {
     /// Sends a change to the members. The entry node makes it next.
     func add(_ request: ParsedRequest, _ client: Forwarder) {
         (change, deadline) = (request.bytes.array, deadline ?? client.gateway.now + Self.patienceMilliseconds)
-        client.session.noteMirrored()
+        client.router.noteMirrored()
         for stream in streams.values where stream.isOpen { send(change, on: stream) }
         openMissingStreams(client)
     }
@@ -59,7 +59,7 @@ final class SubscriptionMirror {
             let link = client.gateway.link(to: member)
             guard link.takesRequests else { continue }
             var requests = session.subscribingRequests.flatMap { Request(words: $0).encoded }
-            if session.isAboutToSubscribe { requests += change }
+            if client.router.isAboutToSubscribe { requests += change }
             let stream = link.openStream(for: client)
             (streams[member.id], markerCounts[member.id]) = (stream, 0)
             send(requests, on: stream)

@@ -26,8 +26,8 @@ struct RemoteWatches {
 
     /// Ends the watches of the remote sessions after EXEC, DISCARD, UNWATCH or RESET.
     @inline(__always)
-    mutating func releaseIfEnded(for session: Session) {
-        guard !streams.isEmpty, !session.gateway.watchesElsewhere else { return }
+    mutating func releaseIfEnded(by router: EntryRouter) {
+        guard !streams.isEmpty, !router.watchesElsewhere else { return }
         var told: Set<ObjectIdentifier> = []
         for stream in streams.values where told.insert(ObjectIdentifier(stream)).inserted { stream.send(.unwatch) }
         self = RemoteWatches()
@@ -47,7 +47,7 @@ final class WatchJob: GatewayJob {
         for part in batch.plan.parts {
             guard let (answer, stream) = batch.answer(to: part), !answer.isError else { continue }
             for slot in batch.plan.slots(of: part) { client.watches.add(slot, on: stream) }
-            client.session.gateway.watchesElsewhere = true
+            client.router.noteRemoteWatch()
         }
         return true
     }

@@ -83,7 +83,7 @@ final class IncomingLink {
             }
         case .profile:
             adopt(ClientProfile(frame.payload), for: remote ?? RemoteSession(frame.stream, on: self, gateway.host))
-        case .options: remote?.session?.gateway.options = RemoteOptions(frame.payload)
+        case .options: remote?.router?.options = RemoteOptions(frame.payload)
         case .resume: remote?.resume()
         case .unwatch: remote?.session.map(gateway.executor.unwatch)
         case .script: if remote != nil { gateway.executor.core.scripts.remember(frame.payload) }
@@ -96,7 +96,7 @@ final class IncomingLink {
     private func adopt(_ profile: ClientProfile?, for remote: RemoteSession) {
         guard let profile else { return refuse(remote, "ERR A node has not understood the gateway") }
         do throws(SessionRefusal) {
-            remote.attach(try gateway.host.admit(remote, profile))
+            remote.attach(try gateway.host.admit(remote, profile), on: gateway.executor)
             remoteSessions[remote.number] = remote
         } catch {
             refuse(remote, error.text)

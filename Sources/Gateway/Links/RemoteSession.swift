@@ -14,11 +14,15 @@ package struct SessionRefusal: Error {
 
 /// Thread: the worker's.
 package final class RemoteSession: StreamEnd {
+    /// The late reply with which a wait for keys ends. It shows no data.
+    package static let readyNotice = RemoteNotice.ready.encoded
+
     let number: UInt32
     /// Whether the entry node runs on this machine.
     package let isOfLocalNode: Bool
     var waitsForRoom = false
     package private(set) var session: Session?
+    private(set) var router: RemoteRouter?
 
     /// Nil after the end.
     private var link: IncomingLink?
@@ -30,6 +34,11 @@ package final class RemoteSession: StreamEnd {
 
     init(_ number: UInt32, on link: IncomingLink, _ host: any GatewayHost) {
         (self.number, self.link, self.host, isOfLocalNode) = (number, link, host, link.isLocal)
+    }
+
+    /// For a session without a link.
+    package static func router(for session: Session, on executor: Executor) -> any SessionRouter {
+        RemoteRouter(session, on: executor)
     }
 
     // MARK: For the worker
@@ -70,11 +79,17 @@ package final class RemoteSession: StreamEnd {
 
     // MARK: For the link
 
-    func attach(_ session: Session) { self.session = session }
+    func attach(_ session: Session, on executor: Executor) {
+        assert(self.session ?? session === session)
+        self.session = session
+        router = router ?? RemoteRouter(session, on: executor)
+        session.router = router
+    }
 
     /// Returns the session, which the caller must close.
     func detach() -> Session? {
         link = nil
+        router = nil
         return session.take()
     }
 

@@ -372,7 +372,7 @@ enum ClientCommands {
         // handled this command yet, and be killed again.
         let (caller, newest) = (call.session.id, call.node.newestClientID)
         guard call.arguments.count > 3 else {
-            let (address, isGateway) = (call.arguments[2].text, call.executor.isForGateway)
+            let (address, isGateway) = (call.arguments[2].text, call.executor.isRouted)
             return call.askWorkers(pausesTransaction: true) { worker in
                 kill(on: worker, by: caller) {
                     $0.id <= newest && $0.address == address && (!isGateway || $0.remote == nil)

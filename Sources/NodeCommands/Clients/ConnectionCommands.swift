@@ -33,7 +33,7 @@ enum ConnectionCommands {
                 """
             )
         }
-        if call.arguments.count == 3, !call.executor.isForGateway,
+        if call.arguments.count == 3, !call.executor.isRouted,
             call.arguments[1].array.elementsEqual(InternalSecret.userName.utf8)
         {
             return try MigrationTaskCommands.authenticateRedis(call, secret: call.arguments[2])
@@ -116,7 +116,7 @@ enum ConnectionCommands {
         let reply = call.reply
         let zone = call.configuration.availabilityZone
         // The field `topology` exists only in Apus. With this hash, a client can check whether its slot map is current.
-        let isGateway = call.executor.isForGateway
+        let isGateway = call.executor.isRouted
         let topology = isGateway ? nil : call.executor.slotMap?.topologyText
         reply.map(7 + (zone.isEmpty ? 0 : 1) + (topology == nil ? 0 : 1))
         reply.bulk("server")

@@ -29,7 +29,7 @@ enum InfoCommand {
         syntax: "[<section>...]"
     ) { call throws(CommandError) in
         let sections = MetricSection.selected(by: call.arguments.from(1).arrays.map { $0.text.lowercased() })
-        guard call.executor.isForGateway else {
+        guard call.executor.isRouted else {
             return call.readNode(for: sections) { InfoText(sections, of: $0).write(to: $1) }
         }
         let standalone = StandaloneInfo(call.configuration)

@@ -9,6 +9,7 @@ public import ApusEngine
 internal import ApusJSON
 public import ApusKeyspace
 internal import ApusProtocol
+internal import ApusTransactions
 internal import ApusVectorSets
 internal import Synchronization
 
@@ -94,6 +95,7 @@ public final class TestNode {
             isClusterEnabled: cluster,
             seed: seed,
             runSeed: runCounter.add(1, ordering: .relaxed).newValue << 32,
+            keyGuards: [TransactionTable.self],
             wakeups: (0..<workers).map { _ in {} }
         )
         let settings = ExecutionSettings(Configuration(), core.ticks)

@@ -4,6 +4,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusTransactions
@@ -150,7 +151,7 @@ final class DataNode {
 
     func makeRemoteSession() -> TestClient {
         let remote = engine.client()
-        remote.session.gateway.role = .remote
+        remote.session.router = RemoteSession.router(for: remote.session, on: executor)
         return remote
     }
 

@@ -1,5 +1,6 @@
 // The role of the other end of a connection: an application, or another node.
 
+internal import ApusEngine
 package import ApusGateway
 
 extension Client {
@@ -21,6 +22,8 @@ extension Client {
 
     package var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
     package var slotImport: SlotImport? { if case .importSource(let slotImport) = role { slotImport } else { nil } }
+    var forwarder: Forwarder? { if case .gateway(let forwarder) = role { forwarder } else { nil } }
+    var isRemote: Bool { isRouted && remote != nil }
     package var remote: RemoteSession? { if case .remote(let remote) = role { remote } else { nil } }
 
     package var isReplica: Bool { if case .replica = role { true } else { false } }

@@ -201,7 +201,7 @@ package final class Client: Session {
 
     /// Whether no output may leave now.
     var isOutputHeld: Bool {
-        if gateway.role == .client, case .gateway(let forwarder) = role, forwarder.holdsOutput { return true }
+        if isRouted, case .gateway(let forwarder) = role, forwarder.holdsOutput { return true }
         return held != nil
     }
 

@@ -4,6 +4,7 @@
 // them again before it is read.
 
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusProtocol
 
 /// Thread: the worker's.
@@ -76,12 +77,13 @@ package struct ClientCensus {
         let former = client.censusEntry
         var entry = Entry()
         if !client.isClosed {
-            if client.gateway.role == .remote {
+            if client.isRemote {
                 entry.isWaitingRemote = client.waitsForKeys
             } else {
                 (entry.isOrdinary, entry.isBlocked) = (!client.isReplica, client.isBlocked)
                 entry.isSubscriber = client.isSubscriber
-                entry.isWatching = !client.watches.isEmpty || client.gateway.watchesElsewhere
+                entry.isWatching =
+                    !client.watches.isEmpty || client.isRouted && client.forwarder?.watchesElsewhere == true
             }
             entry.hasBuffers = client.input.allocatedByteCount + client.outputMemoryByteCount > 0
             entry.user = client.user?.name

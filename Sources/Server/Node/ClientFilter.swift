@@ -42,7 +42,7 @@ package struct ClientFilter: Sendable {
             }
         }
         // On the gateway, the remote sessions of a client would look like further connections.
-        if call.session.gateway.role != .none { conditions["GUEST"] = { $0.remote == nil } }
+        if call.session.isRouted { conditions["GUEST"] = { $0.remote == nil } }
         self.conditions = Array(conditions.values)
     }
 

@@ -58,7 +58,7 @@ extension Worker {
         client.countedByteCount += change
         let inputByteCount = client.inputByteCount
         let moveByteCount =
-            if client.gateway.role != .none {
+            if client.isRouted {
                 inputByteCount + client.outputMemoryByteCount
             } else { inputByteCount > 0 && client.receivesMovedKeys ? inputByteCount : 0 }
         let moveChange = moveByteCount - exchange(&client.countedMoveByteCount, with: moveByteCount)

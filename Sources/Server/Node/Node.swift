@@ -7,6 +7,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 package import ApusStorage
 package import ApusSystem
+internal import ApusTransactions
 package import Synchronization
 
 /// The objects that exist once per node.
@@ -107,6 +108,7 @@ package final class Node: @unchecked Sendable {
             runSeed: .random(in: 0 ... .max),
             hugePages: !configuration.avoidsHugePages,
             runsScriptsConcurrently: configuration.runsScriptsConcurrently,
+            keyGuards: [TransactionTable.self],
             readClock: { Clock.unixMilliseconds() },
             wakeups: pollers.map { poller in { poller.wake() } }
         )

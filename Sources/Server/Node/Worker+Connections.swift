@@ -224,7 +224,7 @@ extension Worker {
 
     @inline(__always)
     private func run(_ client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
-        if client.gateway.role == .client, case .gateway(let forwarder) = client.role {
+        if client.isRouted, case .gateway(let forwarder) = client.role {
             return run(client, input, through: forwarder)
         }
         if executor.isStalled {

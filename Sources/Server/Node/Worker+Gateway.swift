@@ -24,13 +24,13 @@ extension Worker {
 
     /// Closes the transactions across shards that their entry nodes have left open. The first worker calls it at each tick.
     func tendTransactions() {
-        let inDoubt = executor.tendTransactions()
+        let inDoubt = core.transactions.tend(on: executor)
         if !inDoubt.isEmpty { needGateway().recover(inDoubt) }
     }
 
     /// Makes a new connection a client of the gateway.
     func enterGateway(_ client: Client) {
-        (client.gateway.role, client.ownTable) = (.client, node.gatewayTable)
+        client.ownTable = node.gatewayTable
         client.role = .gateway(needGateway().makeForwarder(for: client))
     }
 
@@ -38,7 +38,7 @@ extension Worker {
     func run(_ client: Client, _ input: Bytes, through forwarder: Forwarder) -> (
         consumed: Int, interruption: Interruption?
     ) {
-        // With a write quorum, the executor must not run a command on its fast path, where it does not ask `canRun`.
+        // With a write quorum, the executor must not run a command on its fast path, where it does not ask the router.
         let needsQuorum = replyGate.isOn && configuration.replicaWriteQuorum > 0
         if !executor.isStalled, needsQuorum || forwarder.expectsForwarding,
             let count = forwarder.take(input, isAdmitted: false)
@@ -178,7 +178,7 @@ extension Worker: GatewayHost {
             }
         }
         let client = remote.session.map(Client.of) ?? add(remote, profile)
-        client.gateway.entryUser = entryUser
+        client.secondUser = entryUser
         client.setUser(user, isAuthenticated: true)
         (client.name, client.database, client.version) = (profile.name, profile.database, profile.version)
         (client.isNoTouch, client.isNoEvict, client.fieldsets) = (
@@ -190,7 +190,7 @@ extension Worker: GatewayHost {
 
     private func add(_ remote: RemoteSession, _ profile: ClientProfile) -> Client {
         let client = Client(id: node.nextClientID(), worker: index, remote, profile, now: executor.now)
-        (client.gateway.role, client.ownTable) = (.remote, node.gatewayTable)
+        client.ownTable = node.gatewayTable
         client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
         clients.add(client)
         node.clientWorkers.withLock { $0[client.id] = index }

@@ -84,7 +84,7 @@ extension Worker {
     @inline(__always)
     private func gainsFromWaiting(_ client: Client) -> Bool {
         (client.isEncrypted || client.cachesKeys || hasRunLong(client))
-            && client.pending == nil && client.gateway.role != .remote
+            && client.pending == nil && !client.isRemote
             && executor.reply.count <= Self.longestWaitingReply && !client.isReplica && !client.sendsChanges
     }
 

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusProtocol
 
 /// Why a transaction has no layout.

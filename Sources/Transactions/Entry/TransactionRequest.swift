@@ -2,6 +2,7 @@
 
 public import ApusCluster
 public import ApusCommands
+internal import ApusEngine
 public import ApusProtocol
 
 /// The commands of a MULTI, or a single one. Each has a valid number of arguments.

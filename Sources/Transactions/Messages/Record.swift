@@ -1,5 +1,6 @@
 // The entries with which a node's replicas and files learn of its open transactions (docs/internals/transactions.md).
 
+public import ApusEngine
 public import ApusProtocol
 
 public enum Record: Sendable {

@@ -1,6 +1,7 @@
 // The answer to a step. In RESP, it is an array of two: the replies of the commands that have run, and the answer.
 
 public import ApusCluster
+public import ApusEngine
 public import ApusProtocol
 
 public enum StepAnswer: Sendable {

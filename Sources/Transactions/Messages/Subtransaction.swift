@@ -1,6 +1,7 @@
 // The work of one shard in a transaction: its commands, and the keys that it sends or receives as copies.
 
 public import ApusCluster
+public import ApusEngine
 public import ApusProtocol
 
 public struct Subtransaction: Sendable {
@@ -32,15 +33,6 @@ public struct ShardCommand: @unchecked Sendable {
     public init(index: Int, database: Int, words: OwnedArguments, isQuiet: Bool = false) {
         (self.index, self.database, self.words, self.isQuiet) = (index, database, words, isQuiet)
     }
-}
-
-public struct KeyName: Hashable, Sendable {
-    public let database: Int
-    public let bytes: [UInt8]
-
-    public init(_ bytes: [UInt8], in database: Int) { (self.bytes, self.database) = (bytes, database) }
-
-    public var slot: Int { bytes.withBytes { hashSlot(of: $0) } }
 }
 
 /// A participant's key on which the home runs commands.
@@ -108,7 +100,8 @@ extension ShardCommand: WireValue {
 
 extension KeyName: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (database, bytes) = try (reader.number(), reader.string().array)
+        let database = try reader.number()
+        self.init(try reader.string().array, in: database)
     }
 
     func write(to writer: inout WireWriter) {

@@ -3,17 +3,11 @@
 // A command needs its keys for a moment only, so it passes whenever they are free. A transaction also lets everyone go
 // first who waits for one of its keys. So neither starves.
 
-/// A session that may have to wait.
-public struct Waiter: Hashable, Sendable {
-    public let worker: Int
-    public let session: Int64
-
-    public init(worker: Int, session: Int64) { (self.worker, self.session) = (worker, session) }
-}
+internal import ApusEngine
 
 struct LockQueue {
     private struct Request {
-        let waiter: Waiter
+        let waiter: SessionAddress
         let locks: LockSet
         let holds: Bool
         /// When the waiter was told to try again.
@@ -26,8 +20,8 @@ struct LockQueue {
     private var locked = LockCounts()
     private var awaited = LockCounts()
     private var queue: [Request] = []
-    private var waiters: Set<Waiter> = []
-    private var called: [Waiter] = []
+    private var waiters: Set<SessionAddress> = []
+    private var called: [SessionAddress] = []
 
     var waitingCount: Int { queue.count }
     var isIdle: Bool { queue.isEmpty && locked.isEmpty }
@@ -35,7 +29,7 @@ struct LockQueue {
     func isLocked(_ locks: LockSet) -> Bool { locked.overlaps(locks) }
 
     /// Returns whether the keys may be used or locked now. If not, a waiter that `waits` gets or keeps a place.
-    mutating func admit(_ locks: LockSet, for waiter: Waiter, holds: Bool, waits: Bool, at now: Int64) -> Bool {
+    mutating func admit(_ locks: LockSet, for waiter: SessionAddress, holds: Bool, waits: Bool, at now: Int64) -> Bool {
         var request = waiters.contains(waiter) ? queue.firstIndex { $0.waiter == waiter } : nil
         if let index = request, queue[index].locks != locks || queue[index].holds != holds || !waits {
             leave(waiter, at: now)
@@ -65,7 +59,7 @@ struct LockQueue {
         if awaited.overlaps(locks) { callNext(at: now) }
     }
 
-    mutating func leave(_ waiter: Waiter, at now: Int64) {
+    mutating func leave(_ waiter: SessionAddress, at now: Int64) {
         guard waiters.remove(waiter) != nil, let index = queue.firstIndex(where: { $0.waiter == waiter }) else {
             return
         }
@@ -81,7 +75,7 @@ struct LockQueue {
     }
 
     /// Returns the waiters that must try again.
-    mutating func takeCalled() -> [Waiter] { called.isEmpty ? [] : exchange(&called, with: []) }
+    mutating func takeCalled() -> [SessionAddress] { called.isEmpty ? [] : exchange(&called, with: []) }
 
     private mutating func callNext(at now: Int64) {
         // The earlier places are counted only as far as needed. For a hot key, the first one is enough.

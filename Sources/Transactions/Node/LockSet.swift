@@ -1,5 +1,7 @@
 // The keys that a command or a transaction may touch on one node, and the sum of several such sets.
 
+internal import ApusCommands
+internal import ApusEngine
 public import ApusKeyspace
 internal import ApusProtocol
 
@@ -24,6 +26,22 @@ public struct LockSet: Equatable, Sendable {
     }
 
     public mutating func add(slot: Int) { wholeSlots.append(slot) }
+
+    /// Adds all keys that a command may touch.
+    mutating func add(_ command: Command, _ arguments: Arguments, _ shard: ShardAccess) {
+        if case .nothing = command.scope { return }
+        command.forEachKey(in: arguments) { add(shard.partitions.key(arguments[$0])) }
+        addUndeclaredKeys(of: command, arguments, shard)
+    }
+
+    mutating func addUndeclaredKeys(of command: Command, _ arguments: Arguments, _ shard: ShardAccess) {
+        switch shard.reach(of: command, arguments) {
+        case .none: break
+        case .slotsOfKeys: command.forEachKey(in: arguments) { add(slot: hashSlot(of: arguments[$0])) }
+        case .slot(let slot): add(slot: slot)
+        case .everything: isEverything = true
+        }
+    }
 
     public func partitions(of partitions: Partitions) -> PartitionSet {
         guard !isEverything else { return partitions.all }

@@ -1,7 +1,8 @@
 // The open transactions of a node: its prepared transactions and decisions, and those who wait for them.
 
 public import ApusCluster
-public import ApusKeyspace
+public import ApusEngine
+internal import ApusKeyspace
 internal import ApusProtocol
 internal import Synchronization
 
@@ -35,25 +36,13 @@ public final class TransactionTable: Sendable {
     /// The commands take their fast path again after so many ticks without a transaction.
     static let idleTickLimit = 5
 
-    public let pinnedKeys = PinnedKeys()
     let state: Mutex<State>
     private let active = Atomic<Bool>(false)
-    private let partitions: Partitions
-    private let activityDidChange: @Sendable (Bool) -> Void
-    private let call: @Sendable (Waiter) -> Void
+    private let context: KeyGuardContext
 
-    /// - Parameters:
-    ///   - seed: a number that no other run of any node has.
-    ///   - activityDidChange: tells the workers whether commands must ask `admit`.
-    ///   - call: makes a session try its command again.
-    public init(
-        of partitions: Partitions,
-        seed: UInt64,
-        activityDidChange: @escaping @Sendable (Bool) -> Void,
-        call: @escaping @Sendable (Waiter) -> Void
-    ) {
-        (self.partitions, self.activityDidChange, self.call) = (partitions, activityDidChange, call)
-        state = Mutex(State(home: DecisionTable(seed: seed)))
+    package init(_ context: KeyGuardContext) {
+        self.context = context
+        state = Mutex(State(home: DecisionTable(seed: context.seed)))
     }
 
     /// False if nothing is open.
@@ -68,17 +57,17 @@ public final class TransactionTable: Sendable {
             let result = body(&state)
             if !state.isIdle { (state.idleTickCount, state.wasActive) = (0, true) }
             let isActive = !state.isIdle || isActive && state.idleTickCount < Self.idleTickLimit
-            if active.exchange(isActive, ordering: .releasing) != isActive { activityDidChange(isActive) }
+            if active.exchange(isActive, ordering: .releasing) != isActive { context.setActive(isActive) }
             return (result, state.lockQueue.takeCalled())
         }
-        called.forEach(call)
+        called.forEach(context.resume)
         return result
     }
 
     // MARK: Commands
 
     /// Returns whether a command may use its keys now. If it may not and `waits`, its session is called later.
-    public func admit(_ locks: LockSet, for waiter: Waiter, waits: Bool, at now: Int64) -> Bool {
+    public func admit(_ locks: LockSet, for waiter: SessionAddress, waits: Bool, at now: Int64) -> Bool {
         change {
             $0.skipsLocks || $0.lockQueue.admit(locks, for: waiter, holds: false, waits: waits, at: now)
         }
@@ -88,17 +77,12 @@ public final class TransactionTable: Sendable {
         state.withLock { !$0.skipsLocks && $0.lockQueue.isLocked(locks) }
     }
 
-    /// A session has ended. If it was the remote session of an attempt, `Recovery` need not wait for the entry node.
-    public func leave(_ waiter: Waiter, attempt: TransactionID?, at now: Int64) {
-        change { state in
-            state.lockQueue.leave(waiter, at: now)
-            if let attempt { state.prepared[attempt]?.dueTime = now }
-        }
-    }
+    /// The session of an attempt has ended, so `Recovery` need not wait for the entry node.
+    func orphan(_ id: TransactionID, at now: Int64) { state.withLock { $0.prepared[id]?.dueTime = now } }
 
     // MARK: As a participant
 
-    public func prepare(_ prepared: PreparedTransaction, for waiter: Waiter, waits: Bool) -> LockResult {
+    public func prepare(_ prepared: PreparedTransaction, for waiter: SessionAddress, waits: Bool) -> LockResult {
         change { state in
             let (locks, now) = (prepared.locks, prepared.start)
             guard state.prepared[prepared.intent.id] == nil, !state.barriers.closes(locks) else {
@@ -111,7 +95,7 @@ public final class TransactionTable: Sendable {
                 return .blocked
             }
             state.prepared[prepared.intent.id] = prepared
-            pinnedKeys.add(1, to: locks.hashes)
+            context.pinnedKeys.add(1, to: locks.hashes)
             return .admitted
         }
     }
@@ -125,7 +109,7 @@ public final class TransactionTable: Sendable {
     private func release(_ id: TransactionID, in state: inout State, at now: Int64) -> Bool {
         guard let locks = state.prepared.removeValue(forKey: id)?.locks else { return false }
         state.lockQueue.release(locks, at: now)
-        pinnedKeys.add(-1, to: locks.hashes)
+        context.pinnedKeys.add(-1, to: locks.hashes)
         return true
     }
 
@@ -199,7 +183,7 @@ public final class TransactionTable: Sendable {
                 _ = release(intent.id, in: &state, at: now)
                 var locks = LockSet()
                 locks.isEverything = intent.coversShard
-                for key in intent.keys { key.bytes.withBytes { locks.add(partitions.key($0)) } }
+                for key in intent.keys { key.bytes.withBytes { locks.add(context.partitions.key($0)) } }
                 state.prepared[intent.id] = PreparedTransaction(
                     intent,
                     locks,
@@ -208,7 +192,7 @@ public final class TransactionTable: Sendable {
                     timeoutMilliseconds: 0
                 )
                 state.lockQueue.lock(locks)
-                pinnedKeys.add(1, to: locks.hashes)
+                context.pinnedKeys.add(1, to: locks.hashes)
             case .release(let id): _ = release(id, in: &state, at: now)
             case .decision(let decision): state.home.keep(decision, at: now)
             case .forget(let id): _ = state.home.forget(id)

@@ -5,12 +5,14 @@
 //     @W <milliseconds or -> [<index> <text>]...  the command waits for keys
 //     @R                                          one of these keys may be ready
 
-public import ApusCluster
-public import ApusProtocol
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusTransactions
 
 /// The reason why a request has not run. The remote session drops the requests after it, too.
-public struct Redirect: Equatable {
-    public enum Kind: Int {
+struct Redirect: Equatable {
+    enum Kind: Int {
         /// `node` owns the slot.
         case moved
         /// The keys are on `node`, which imports the slot.
@@ -25,38 +27,45 @@ public struct Redirect: Equatable {
         case missingScript
     }
 
-    public let kind: Kind
-    public let slot: Int
-    public let node: NodeID?
-    public let text: String
+    let kind: Kind
+    let slot: Int
+    let node: NodeID?
+    let text: String
 
-    public init(_ kind: Kind, slot: Int = 0, node: NodeID? = nil, _ text: String = "") {
+    init(_ kind: Kind, slot: Int = 0, node: NodeID? = nil, _ text: String = "") {
         (self.kind, self.slot, self.node, self.text) = (kind, slot, node, text)
     }
 
-    /// Returns nil for an error that no failover can end.
-    init?(refusal text: String) {
-        if ["LOADING", "NOREPLICAS"].contains(where: text.hasPrefix) {
-            self.init(.refused, text)
-        } else if ["READONLY", "MASTERDOWN", "CLUSTERDOWN"].contains(where: text.hasPrefix) {
-            self.init(.unavailable, "it has no primary")
-        } else {
-            return nil
-        }
+    /// Returns nil for a refusal that will not pass.
+    init?(_ refusal: CommandRefusal) {
+        guard refusal.willPass else { return nil }
+        self = refusal.outage.map { Redirect(.unavailable, $0) } ?? Redirect(.refused, refusal.text)
+    }
+
+    init(_ route: Route, slot: Int, _ map: SlotMap) {
+        self =
+            switch route {
+            case .moved(let node): Redirect(.moved, slot: slot, node: map.member(node)?.id)
+            case .ask(let node): Redirect(.ask, slot: slot, node: map.member(node)?.id)
+            case .tryAgain: Redirect(.splitSlot, slot: slot)
+            case .handOver: Redirect(.unavailable, slot: slot, "its slot is being handed over")
+            case .unassigned: Redirect(.unavailable, slot: slot, "no node serves slot \(slot)")
+            case .here, .down, .downForWrites, .readOnly: Redirect(.unavailable, slot: slot, "the cluster is down")
+            }
     }
 }
 
-public enum RemoteNotice: Equatable {
+enum RemoteNotice: Equatable {
     case redirect(Redirect)
     /// The command would block for so long, or without a limit. It must be tried again with these arguments replaced.
     case waiting(milliseconds: Int64?, replacements: [Int: [UInt8]])
     /// Follows `waiting`. The command has not run again.
     case ready
 
-    public static var typeByte: UInt8 { UInt8(ascii: "@") }
+    static var typeByte: UInt8 { UInt8(ascii: "@") }
 
     /// - Parameter line: without the type byte and the line break.
-    public init?(_ line: Bytes) {
+    init?(_ line: Bytes) {
         let words = line.text.split(separator: " ")
         switch words.first {
         case "D":
@@ -76,7 +85,7 @@ public enum RemoteNotice: Equatable {
         }
     }
 
-    public var encoded: [UInt8] {
+    var encoded: [UInt8] {
         let line =
             switch self {
             case .redirect(let redirect):

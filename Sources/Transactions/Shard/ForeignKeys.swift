@@ -5,25 +5,27 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
-internal import ApusTransactions
 
-final class ForeignKeys {
+final class ForeignKeys: KeyOverlay {
     let isOutOfMemory: Bool
     /// The place of the running command in the transaction.
     var commandIndex = 0
     private(set) var writeSets: [CommitDecision.WriteSet]
-    fileprivate let transfers: [KeyName: KeyTransfer]
+    private let transfers: [KeyName: KeyTransfer]
     /// The value of a key of which only the existence is known.
-    fileprivate let placeholder: [UInt8]
+    private let placeholder: [UInt8]
     /// The keys that were in the place of copies, because their slots are being imported.
-    fileprivate var displaced: [KeyName: KeyContent] = [:]
-    fileprivate let requests = RequestBatch()
+    private var displaced: [KeyName: KeyContent] = [:]
+    private let requests = RequestBatch()
+    private let shard: ShardAccess
     private let ownKeys: [KeyName]
 
-    init(_ request: Step.Decide, ownKeys: [KeyName]) {
+    init(_ request: Step.Decide, ownKeys: [KeyName], _ shard: ShardAccess) {
+        self.shard = shard
         transfers = Dictionary(request.subtransaction.transfers.map { ($0.key, $0) }) { first, _ in first }
         (isOutOfMemory, writeSets, self.ownKeys) = (
             request.isOutOfMemory, request.participants.map(CommitDecision.WriteSet.init), ownKeys
@@ -31,70 +33,47 @@ final class ForeignKeys {
         placeholder = Array("\0borrowed by \(request.id)".utf8)
     }
 
-    /// Whether the owner of the key publishes its events, because only the owner knows what the command does to it.
-    func isStandIn(_ key: Bytes, in database: Int) -> Bool {
+    /// Only the owner of a stand-in knows what the command does to the key.
+    func hidesEvents(of key: Bytes, in database: Int) -> Bool {
         transfers[KeyName(key.array, in: database)]?.need.isStandIn == true
     }
 
-    /// Whether a script may use the key.
     func offers(_ name: KeyName, under map: SlotMap) -> Bool {
         transfers[name].map { $0.need == .value } ?? (map.servesHere(name.slot) || ownKeys.contains(name))
     }
 
-    fileprivate func add(_ words: OwnedArguments, in database: Int, for transfer: KeyTransfer) {
+    private func add(_ words: OwnedArguments, in database: Int, for transfer: KeyTransfer) {
         guard let place = writeSets.firstIndex(where: { $0.participant.part == transfer.part }) else { return }
         writeSets[place].changes.append(
             ShardCommand(index: commandIndex, database: database, words: words, isQuiet: !transfer.need.isStandIn)
-        )
-    }
-}
-
-extension Executor {
-    func content(of entry: Entry, in keyspace: Keyspace) -> KeyContent {
-        KeyContent(
-            payload: DumpPayload.encode(entry, in: keyspace, version: .redis88, compressing: false),
-            expiry: entry.expiry
         )
     }
 
     // MARK: Coming and going
 
     /// `removeCopies` must follow, also after an error.
-    func placeCopies(of foreignKeys: ForeignKeys) throws(StepError) {
-        frame.foreignKeys = foreignKeys
-        if call.effects == nil { call.effects = Effects() }
+    func placeCopies() throws(StepError) {
+        shard.beginOverlay(self)
         var isComplete = true
-        for (name, transfer) in foreignKeys.transfers {
-            withRawKey(name) { key, keyspace in
-                preserve(key, in: name.database)
-                foreignKeys.displaced[name] = keyspace.storedEntry(of: key, in: name.database).map {
-                    content(of: $0, in: keyspace)
+        for (name, transfer) in transfers {
+            shard.withRawKey(name) { key, keyspace in
+                displaced[name] = keyspace.storedEntry(of: key, in: name.database).map {
+                    KeyContent(of: $0, in: keyspace)
                 }
-                isComplete = store(transfer.content, as: key, in: name.database, keyspace, foreignKeys) && isComplete
+                isComplete = store(transfer.content, as: key, in: name.database, keyspace) && isComplete
             }
         }
         guard isComplete else { throw .answer(.refused("ERR A node cannot read the value of another shard")) }
     }
 
-    func removeCopies(of foreignKeys: ForeignKeys) {
-        for name in foreignKeys.transfers.keys {
-            withRawKey(name) { key, keyspace in
-                _ = store(foreignKeys.displaced[name], as: key, in: name.database, keyspace, foreignKeys)
-                if observers(of: key).hasFeatures { report(.written, of: key, database: name.database) }
+    func removeCopies() {
+        for name in transfers.keys {
+            shard.withRawKey(name) { key, keyspace in
+                _ = store(displaced[name], as: key, in: name.database, keyspace)
+                shard.reindex(key, in: name.database)
             }
         }
-        frame.foreignKeys = nil
-        if recorder == nil { call.effects = nil }
-    }
-
-    /// Lends a key to `body`, in which no key expires.
-    private func withRawKey(_ name: KeyName, _ body: (Key, Keyspace) -> Void) {
-        withKey(name) { key in
-            let keyspace = call.keyspace(of: key)
-            let mode = exchange(&keyspace.lazyExpiry, with: .ignore)
-            body(key, keyspace)
-            keyspace.lazyExpiry = mode
-        }
+        shard.endOverlay()
     }
 
     /// Replaces or removes a key, and tells no one. Returns false if the payload cannot be read.
@@ -102,20 +81,19 @@ extension Executor {
         _ content: KeyContent?,
         as key: Key,
         in database: Int,
-        _ keyspace: Keyspace,
-        _ foreignKeys: ForeignKeys
+        _ keyspace: Keyspace
     ) -> Bool {
         keyspace.remove(key, in: database)
         guard let content else { return true }
         guard !content.payload.isEmpty else {
-            foreignKeys.placeholder.withBytes {
+            placeholder.withBytes {
                 _ = keyspace.set(key, in: database, to: $0, expiry: .discard, from: nil)
             }
             return keyspace.setExpiry(content.expiry, of: key, in: database)
         }
         do {
             let entry = try content.payload.withBytes {
-                try DumpPayload.decode($0, key: key.bytes, expiry: content.expiry, in: keyspace, readingRules)
+                try DumpPayload.decode($0, key: key.bytes, expiry: content.expiry, in: keyspace, shard.readingRules)
             }
             keyspace.attach(entry, as: key, in: database)
             return true
@@ -128,28 +106,27 @@ extension Executor {
 
     /// Moves the last command's changes of copies from `effects` to the write sets. A change that names several keys is
     /// replaced by its result for each, because no shard has all of them.
-    @inline(never)
-    func divert(_ effects: Effects, to foreignKeys: ForeignKeys) {
+    func divert(_ effects: Effects) {
         var results: [KeyName] = []
         effects.takeOfLastCommand { database, bytes in
             var partial = PartialRequest()
-            _ = foreignKeys.requests.fill(
+            _ = requests.fill(
                 from: bytes,
                 at: 0,
                 limits: RequestLimits(bulkByteCount: .max),
                 partial: &partial,
                 atMost: 1
             )
-            guard foreignKeys.requests.count > 0, case let arguments = foreignKeys.requests[0],
-                let command = core.table.command(recordedAs: arguments)
+            guard requests.count > 0, case let arguments = requests[0],
+                let command = shard.command(recordedAs: arguments)
             else { return false }
             var keys: [(position: Int, name: KeyName)] = []
-            command.forEachKey(in: arguments, selected: database, databaseCount: call.databaseCount) {
+            command.forEachKey(in: arguments, selected: database, databaseCount: shard.partitions.databaseCount) {
                 keys.append(($0, KeyName(arguments[$0].array, in: $1)))
             }
-            guard let transfer = keys.lazy.compactMap({ foreignKeys.transfers[$0.name] }).first else { return false }
+            guard let transfer = keys.lazy.compactMap({ self.transfers[$0.name] }).first else { return false }
             if keys.count == 1 {
-                foreignKeys.add(OwnedArguments(copying: arguments), in: database, for: transfer)
+                add(OwnedArguments(copying: arguments), in: database, for: transfer)
             } else {
                 var changed: Set<Int> = []
                 command.forEachChangedKey(in: arguments) { changed.insert($0) }
@@ -157,27 +134,36 @@ extension Executor {
             }
             return true
         }
-        for name in results { addResult(of: name, to: effects, foreignKeys) }
+        for name in results { addResult(of: name, to: effects) }
     }
 
-    private func addResult(of name: KeyName, to effects: Effects, _ foreignKeys: ForeignKeys) {
+    private func addResult(of name: KeyName, to effects: Effects) {
         var words: [[UInt8]]? = [Array("DEL".utf8), name.bytes]
-        withRawKey(name) { key, keyspace in
+        shard.withRawKey(name) { key, keyspace in
             guard let entry = keyspace.storedEntry(of: key, in: name.database) else { return }
             if entry.type == .string,
                 entry.string.withBytes({
-                    $0.count == foreignKeys.placeholder.count && $0.array == foreignKeys.placeholder
+                    $0.count == placeholder.count && $0.array == placeholder
                 })
             {
                 return words = nil
             }
-            let payload = DumpPayload.encode(entry, in: keyspace, version: payloadVersion)
+            let payload = DumpPayload.encode(entry, in: keyspace, version: shard.payloadVersion)
             words =
                 [Array("RESTORE".utf8), name.bytes, Array("\(entry.expiry ?? 0)".utf8), payload]
                 + ["REPLACE", "ABSTTL"].map { Array($0.utf8) }
         }
         guard let words else { return }
-        guard let transfer = foreignKeys.transfers[name] else { return effects.add(words, in: name.database) }
-        foreignKeys.add(OwnedArguments(words), in: name.database, for: transfer)
+        guard let transfer = transfers[name] else { return effects.add(words, in: name.database) }
+        add(OwnedArguments(words), in: name.database, for: transfer)
+    }
+}
+
+extension KeyContent {
+    init(of entry: Entry, in keyspace: Keyspace) {
+        self.init(
+            payload: DumpPayload.encode(entry, in: keyspace, version: .redis88, compressing: false),
+            expiry: entry.expiry
+        )
     }
 }

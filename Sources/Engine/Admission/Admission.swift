@@ -1,0 +1,130 @@
+// Answers "may this run here now?" for a command, an EXEC, a call of a script, and a part of a transaction.
+//
+// The caller asks twice: before it locks the partitions, and when it has them and knows that this node serves the keys.
+// The first rule that applies decides, in the order of Redis and Valkey. A command without any obstacle bit needs no
+// verdict, because no rule can apply to it.
+
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+
+/// Thread: the worker's.
+struct Admission {
+    let executor: Executor
+
+    /// Applies the rules that need no keys: the state of the session, its rights, and slow scripts.
+    @inline(__always)
+    func verdictBeforeLocking(on work: WorkUnit) -> Verdict {
+        switch work.kind {
+        case .request(let arguments):
+            if let refusal = sessionRefusal(of: work.command, work.session) ?? denial(of: work) {
+                return .refuse(refusal)
+            }
+            return executor.obstacles.contains(.besideScript) ? verdictBesideScripts(on: work, arguments) : .run
+        case .scriptCall(_, let isReadOnly, let hasWritten):
+            return scriptRefusal(of: work, isReadOnly: isReadOnly, hasWritten: hasWritten).map(Verdict.refuse) ?? .run
+        case .part:
+            if let refusal = denial(of: work) ?? executor.adopted.slowScripts.first?.refusal { return .refuse(refusal) }
+            return executor.isStalled ? .postpone(.busy) : .run
+        }
+    }
+
+    /// Applies the rules on memory, on the state of the node, and on keys that other work has. The partitions must be
+    /// locked, unless the request is only queued.
+    @inline(__always)
+    func verdict(on work: WorkUnit) -> Verdict {
+        if case .scriptCall(let arguments, _, _) = work.kind {
+            // The script has waited for its keys before it began. So these are keys that it has not declared.
+            return areKeysInUse(work.command, arguments) ? .refuse(.undeclaredKeysInUse) : .run
+        }
+        if let refusal = memoryRefusal(of: work) { return .refuse(refusal) }
+        let verdict = executor.adopted.verdict(on: work, at: executor.now, followsRedis70: executor.followsRedis70)
+        guard case .run = verdict else { return verdict }
+        return postponement(of: work).map(Verdict.postpone) ?? .run
+    }
+
+    /// Whether other work has a key of a command that cannot queue for it, such as a blocked one that is tried again.
+    func areKeysInUse(_ command: Command, _ arguments: Arguments) -> Bool {
+        if executor.obstacles.contains(.inTransit), executor.touchesTransit(command, arguments) { return true }
+        return executor.obstacles.contains(.guarded)
+            && executor.core.keyGuards.contains { $0.withholdsKeys(of: command, arguments, ShardAccess(executor)) }
+    }
+
+    // MARK: Refusals
+
+    private func sessionRefusal(of command: Command, _ session: Session) -> CommandRefusal? {
+        let obstacles = session.obstacles
+        if command.flags.contains(.protected), !session.mayDebug {
+            let text = """
+                ERR \(command.containerName.uppercased()) command not allowed. If the enable-debug-command option is set to \
+                "local", you can run it from a local connection, otherwise you need to set this option in the \
+                configuration file, and then restart the server.
+                """
+            return CommandRefusal(.noPermission, text)
+        }
+        if obstacles.contains(.unauthenticated), !command.flags.contains(.noAuth) {
+            return CommandRefusal(.noPermission, "NOAUTH Authentication required.")
+        }
+        if obstacles.contains(.onlyListens), !command.flags.isDisjoint(with: [.write, .readonly, .mayReplicate]) {
+            return CommandRefusal(.wrongContext, "ERR Replica can't interact with the keyspace")
+        }
+        // A command that runs elsewhere gets no second verdict here.
+        if obstacles.contains(.onlySubscribes), session.isRouted, !command.isForSubscribers {
+            return .notForSubscribers(command)
+        }
+        if obstacles.contains(.transaction), command.flags.contains(.noMulti) {
+            let name = executor.followsRedis70 || executor.followsRedis88 ? "" : "'\(command.name)' "
+            return CommandRefusal(.wrongContext, "ERR Command \(name)not allowed inside a transaction")
+        }
+        return nil
+    }
+
+    private func denial(of work: WorkUnit) -> CommandRefusal? {
+        let (access, session) = (executor.access, work.session)
+        guard session.obstacles.contains(.restricted) else { return nil }
+        let text =
+            switch work.kind {
+            case .request(let arguments): access.accessRefusal(of: work.command, arguments, session, in: .toplevel)
+            case .scriptCall(let arguments, _, _): access.accessRefusal(of: work.command, arguments, session, in: .lua)
+            case .part(let part): access.firstRefusal(among: part.statements + part.remoteStatements, session)
+            }
+        return text.map { CommandRefusal(.noPermission, $0) }
+    }
+
+    private func memoryRefusal(of work: WorkUnit) -> CommandRefusal? {
+        work.isOutOfMemory && work.flags.contains(.denyoom) ? .outOfMemory : nil
+    }
+
+    private func scriptRefusal(of work: WorkUnit, isReadOnly: Bool, hasWritten: Bool) -> CommandRefusal? {
+        let flags = work.command.flags
+        if executor.obstacles.contains(.stale), !flags.contains(.stale) {
+            return CommandRefusal(.notPrimary, "ERR Can not execute the command on a stale replica")
+        }
+        if let denial = denial(of: work) { return denial }
+        if isReadOnly, !flags.isDisjoint(with: [.write, .mayReplicate]) {
+            return CommandRefusal(.wrongContext, "ERR Write commands are not allowed from read-only scripts.")
+        }
+        // A script that has begun to write is not stopped, which would leave it half done.
+        guard flags.contains(.write), !hasWritten else { return nil }
+        return executor.adopted.refusal(of: work) ?? memoryRefusal(of: work)
+    }
+
+    // MARK: Delays
+
+    private func postponement(of work: WorkUnit) -> Postponement? {
+        let (obstacles, core) = (executor.obstacles, executor.core)
+        if obstacles.contains(.congested), executor.broker.waitsForSubscribers(work.flags) { return .busy }
+        guard !work.isQueued else { return nil }
+        if obstacles.contains(.inTransit), executor.waitsForTransit(work) {
+            core.workspaces.noteWaitingCommand()
+            // A command that pauses long commands must renew the pause until it runs.
+            return core.workspaces.arePaused(at: executor.now) ? .busy : .conditions
+        }
+        if obstacles.contains(.guarded) {
+            for keyGuard in core.keyGuards {
+                if let reason = keyGuard.postponement(for: work, ShardAccess(executor)) { return reason }
+            }
+        }
+        return obstacles.contains(.inSnapshot) && executor.waitsForSnapshot(work) ? .busy : nil
+    }
+}

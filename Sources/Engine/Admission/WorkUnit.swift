@@ -1,0 +1,87 @@
+// The commands that `Admission` admits or refuses as a whole.
+
+package import ApusCommands
+package import ApusProtocol
+
+/// Memory: borrows its session, command and arguments, and must not outlive the request.
+package struct WorkUnit {
+    package enum Kind {
+        /// A request of the session. EXEC stands for all queued commands.
+        case request(Arguments)
+        /// A command of a running script, which cannot wait.
+        case scriptCall(Arguments, isReadOnly: Bool, hasWritten: Bool)
+        /// It counts as an EXEC.
+        case part(TransactionPart)
+    }
+
+    package let kind: Kind
+    @safe package unowned(unsafe) let command: Command
+    @safe package unowned(unsafe) let session: Session
+    /// Whether no memory could be reclaimed for it.
+    var isOutOfMemory = false
+
+    init(_ kind: Kind, _ command: Command, of session: Session) {
+        self.kind = kind
+        self.command = command
+        self.session = session
+    }
+
+    /// The flags of all commands together.
+    var flags: CommandFlags { if case .part(let part) = kind { part.flags } else { session.flags(of: command) } }
+
+    /// Whether the request only joins the session's MULTI.
+    var isQueued: Bool {
+        guard case .request = kind else { return false }
+        return session.obstacles.contains(.transaction) && !command.flags.contains(.transactional)
+    }
+
+    /// Whether one of the commands meets a condition.
+    package func contains(where condition: (Command, Arguments) -> Bool) -> Bool {
+        switch kind {
+        case .request(let arguments):
+            guard command.runsTransaction, let transaction = session.transaction else {
+                return condition(command, arguments)
+            }
+            return transaction.queued.contains { condition($0.command, $0.arguments.arguments) }
+        case .scriptCall(let arguments, _, _): return condition(command, arguments)
+        case .part(let part): return part.statements.contains { condition($0.command, $0.words.arguments) }
+        }
+    }
+
+    package func forEachCommand(_ body: (Command, Arguments) -> Void) {
+        _ = contains { command, arguments in
+            body(command, arguments)
+            return false
+        }
+    }
+}
+
+/// A command with its arguments and its database.
+package struct Statement {
+    package let command: Command
+    package let words: OwnedArguments
+    package let database: Int
+
+    package init(_ command: Command, _ words: OwnedArguments, in database: Int) {
+        self.command = command
+        self.words = words
+        self.database = database
+    }
+}
+
+/// This node's part of a transaction that another node coordinates.
+package final class TransactionPart {
+    let statements: [Statement]
+    /// They run on another node, with keys of this one.
+    let remoteStatements: [Statement]
+    /// All keys of this node that the transaction uses.
+    let keys: [KeyName]
+    let flags: CommandFlags
+
+    package init(_ statements: [Statement], remote: [Statement], keys: [KeyName], flags: CommandFlags) {
+        self.statements = statements
+        remoteStatements = remote
+        self.keys = keys
+        self.flags = flags
+    }
+}

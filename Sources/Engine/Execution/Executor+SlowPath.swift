@@ -1,0 +1,140 @@
+// Asks `Admission` about a request, and acts on the verdict. Most commands have no obstacle, and skip this.
+
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+
+extension Executor {
+    /// Runs, queues, postpones or refuses a request.
+    @inline(never)
+    func executeWithObstacles(
+        _ command: Command,
+        _ arguments: Arguments,
+        _ firstKey: KeyBatch.Index,
+        _ session: Session
+    ) -> Interruption? {
+        guard session.obstacles.isDisjoint(with: [.killed, .closing]) else { return .closes }
+        settle()
+        let mark = reply.mark
+        session.beginSkip()
+        if command.lacksSubcommand(for: arguments) {
+            return refuse(session) { Call.refuseSubcommand(in: arguments, of: command, $0) }
+        }
+        if case .script = command.scope { session.script = script(of: command, arguments) }
+        var work = WorkUnit(.request(arguments), command, of: session)
+        switch admission.verdictBeforeLocking(on: work) {
+        case .run: break
+        case .runUnlocked: return performUnlocked(command, arguments, session)
+        case .postpone(let reason): return .postponed(reason)
+        case .refuse(let refusal): return refuse(command, session, refusal.text)
+        }
+
+        let isQueued = work.isQueued
+        // The node that runs the transaction makes the other checks at EXEC.
+        if isQueued, session.isRouted { return queue(command, arguments, session, replyMark: mark) }
+        var placement =
+            isQueued
+            ? placeQueued(command, arguments, session)
+            : gate.mustTake ? take(command, arguments, firstKey, session) : .here
+        if placement == .here, isShortOfMemory {
+            work.isOutOfMemory = !makeRoom()
+            // The slot may have moved meanwhile.
+            if gate.mustTake { placement = take(command, arguments, .none, session) }
+        }
+        switch placement {
+        case .here: break
+        case .busy: return .postponed(.busy)
+        case .elsewhere: return .elsewhere
+        case .answered: return endRefusedCommand(session, replyMark: mark)
+        }
+
+        switch admission.verdict(on: work) {
+        case .run, .runUnlocked:
+            return isQueued
+                ? queue(command, arguments, session, replyMark: mark)
+                : performAdmitted(command, arguments, firstKey, session, replyMark: mark)
+        case .postpone(let reason): return .postponed(reason)
+        case .refuse(let refusal) where refusal.kind == .redirection:
+            redirect(command, session, refusal.text)
+            return endRefusedCommand(session, replyMark: mark)
+        case .refuse(let refusal):
+            return session.router?.retries(command, after: refusal) == true
+                ? .elsewhere : refuse(command, session, refusal.text)
+        }
+    }
+
+    /// Returns the script that a command names; nil if it names none that exists.
+    func script(of command: Command, _ arguments: Arguments) -> Script? {
+        guard case .script(let naming) = command.scope else { return nil }
+        return try? scriptSlot.script(arguments[1], as: naming, in: core.scripts)
+    }
+
+    /// Redirects a command of a MULTI if this node does not serve its keys. This needs no partition.
+    private func placeQueued(_ command: Command, _ arguments: Arguments, _ session: Session) -> CommandPlacement {
+        guard let slotMap, let refusal = routing.redirection(of: command, arguments, session, by: slotMap) else {
+            return .here
+        }
+        noteReplyWithoutData(to: command)
+        redirect(command, session, refusal.text)
+        return .answered
+    }
+
+    private func performUnlocked(_ command: Command, _ arguments: Arguments, _ session: Session) -> Interruption? {
+        let mark = reply.mark
+        defer { mute(session, since: mark) }
+        readCounter()
+        return perform(command, arguments, .none, session)
+    }
+
+    /// Runs a command, and tells the features that observe commands.
+    @inline(__always)
+    private func performAdmitted(
+        _ command: Command,
+        _ arguments: Arguments,
+        _ firstKey: KeyBatch.Index,
+        _ session: Session,
+        replyMark mark: Int
+    ) -> Interruption? {
+        let obstacles = session.obstacles.union(obstacles)
+        let wasAsking = obstacles.contains(.asking)
+        let interruption = slotMeter.countingForSlot(command, arguments, session) {
+            // Without obstacles, the admission is too short to matter.
+            if !obstacles.isEmpty { readCounter() }
+            let showsExpiredKeys = obstacles.contains(.importSource) && showExpiredKeys()
+            defer { if showsExpiredKeys { restoreExpiryMode() } }
+            return keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }
+        }
+        if case .postponed = interruption { return interruption }
+        if self.obstacles.contains(.measured) {
+            logger.noteRequest(command, arguments, session)
+            keyMeter.sampleKeys(of: command, arguments, session)
+        }
+        if obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
+        // ASKING applies to the next command, which can be another ASKING.
+        if wasAsking, !command.traits.contains(.beginsAsking) { session.endAsking() }
+        mute(session, since: command.repliesWithPushes && session.replyMode != .forbidden ? reply.mark : mark)
+        if self.obstacles.contains(.monitored) { monitors.feed(command, arguments, session) }
+        return interruption
+    }
+
+    /// Adds a command to the session's transaction.
+    private func queue(_ command: Command, _ arguments: Arguments, _ session: Session, replyMark: Int) -> Interruption?
+    {
+        logger.noteRequest(command, arguments, session)
+        noteReplyWithoutData(to: command)
+        _ = slotMeter.countingForSlot(command, arguments, session) {
+            // An aborted transaction does not need the command, and must not be redirected because of its keys.
+            if session.transaction?.isAborted == false {
+                let needed =
+                    isRouted
+                    ? reachablePartitions(of: command, arguments, session) : partitions(of: command, arguments, session)
+                session.transaction?.append(command, arguments, session.flags(of: command), needed)
+                if session.obstacles.contains(.restricted) { access.noteQueuedSelect(command, arguments, session) }
+            }
+            reply.append("+QUEUED\r\n")
+            return nil
+        }
+        mute(session, since: replyMark)
+        return nil
+    }
+}

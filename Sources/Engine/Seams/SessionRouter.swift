@@ -1,0 +1,70 @@
+// Lets a floor above decide where the commands of a session run. The gateway has one router for each end of a link.
+
+package import ApusCommands
+package import ApusProtocol
+
+/// The result of the step *take*.
+package enum CommandPlacement {
+    case here
+    /// The command does not run, and its reply was written, such as a redirection.
+    case answered
+    /// One of the partitions is locked for other work, or the slot is being handed over.
+    case busy
+    /// As `Interruption.elsewhere`.
+    case elsewhere
+}
+
+/// The fate of a request that names no command.
+package enum RequestHandling {
+    case unknown
+    case handled(Interruption?)
+}
+
+/// Makes a blocked command only tell that a key may be ready, instead of running again.
+package struct WaitSignal {
+    let reply: [UInt8]
+    /// How long the client has been blocked already. It keeps its place in the queue.
+    let waitedMilliseconds: Int64
+
+    package init(reply: [UInt8], waitedMilliseconds: Int64) {
+        self.reply = reply
+        self.waitedMilliseconds = waitedMilliseconds
+    }
+}
+
+/// A routed session sees the cluster as one server: it gets no redirection, and may use keys of several slots. The
+/// executor asks no router about a command with one key that this node serves.
+///
+/// Memory: the session owns its router. Thread: the worker's.
+package protocol SessionRouter: AnyObject {
+    /// Whether the requests come from another node.
+    var servesAnotherNode: Bool { get }
+    /// Whether the next commands count as preceded by ASKING.
+    var isAsking: Bool { get }
+
+    /// Returns false if it is plain without a look at the keys that the command runs elsewhere.
+    func mayRunHere(_ command: Command, _ arguments: Arguments) -> Bool
+    /// Decides about a command whose partitions are locked.
+    func place(_ command: Command, _ arguments: Arguments) -> CommandPlacement
+    /// Returns true if the router takes a refused command elsewhere, so that it gets no error.
+    func retries(_ command: Command, after refusal: CommandRefusal) -> Bool
+    /// Whether neither rights nor `rename-command` may stop the command.
+    func exempts(_ command: Command) -> Bool
+    func handle(unknown request: Arguments) -> RequestHandling
+    /// The running command blocks. Returns nil if it must be served as usual.
+    func beginWait(_ request: WaitRequest) -> WaitSignal?
+    func watchesDidEnd()
+    func sessionDidEnd()
+}
+
+extension SessionRouter {
+    package var servesAnotherNode: Bool { false }
+    package var isAsking: Bool { false }
+    package func mayRunHere(_ command: Command, _ arguments: Arguments) -> Bool { true }
+    package func place(_ command: Command, _ arguments: Arguments) -> CommandPlacement { .here }
+    package func exempts(_ command: Command) -> Bool { false }
+    package func handle(unknown request: Arguments) -> RequestHandling { .unknown }
+    package func beginWait(_ request: WaitRequest) -> WaitSignal? { nil }
+    package func watchesDidEnd() {}
+    package func sessionDidEnd() {}
+}

@@ -1,0 +1,50 @@
+// The questions and actions with which a `SessionRouter` places a command.
+
+package import ApusCluster
+package import ApusCommands
+internal import ApusKeyspace
+package import ApusProtocol
+
+extension ShardAccess {
+    /// Whether a call names keys, and this node serves all of them without further checks.
+    package func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
+        guard let slotMap else { return false }
+        var (hasKeys, servesAll) = (false, true)
+        command.forEachKey(in: arguments) { index in
+            (hasKeys, servesAll) = (true, servesAll && slotMap.servesHere(hashSlot(of: arguments[index])))
+        }
+        return hasKeys && servesAll
+    }
+
+    /// Returns the slot of each key of a command. For EXEC, these are the keys of all queued commands.
+    package func slots(of command: Command, _ arguments: Arguments, _ session: Session) -> [Int] {
+        executor.routing.routedKeys(of: command, arguments, session).map(\.key.slot)
+    }
+
+    /// Returns the lowest slot whose keys in the command this node does not serve, and its route.
+    package func firstUnservedSlot(of command: Command, _ arguments: Arguments, _ session: Session, by map: SlotMap)
+        -> (slot: Int, route: Route)?
+    {
+        let routing = executor.routing
+        let keys = routing.routedKeys(of: command, arguments, session).filter { !map.servesHere($0.key.slot) }
+        for (slot, keys) in Dictionary(grouping: keys, by: \.key.slot).sorted(by: { $0.key < $1.key }) {
+            if let route = routing.redirection(of: command, on: keys, session, by: map)?.route { return (slot, route) }
+        }
+        return nil
+    }
+
+    /// Whether the command that is being admitted is an EVALSHA of a script that this node lacks.
+    package func lacksScript(for command: Command, _ session: Session) -> Bool {
+        if case .script(.digest) = command.scope { session.script == nil } else { false }
+    }
+
+    /// Ends a command that has not run, and that its client may send again. EXEC ends its transaction.
+    ///
+    /// - Parameter showsData: whether the reply tells that a key is missing.
+    package func dismiss(_ command: Command, of session: Session, showsData: Bool) {
+        // The look-up may have removed an expired key that clients wait for.
+        if executor.call.mustHandleWaits { executor.serveReady() }
+        if command.runsTransaction { executor.endTransaction(session) }
+        if !showsData { executor.noteReplyWithoutData(to: command) }
+    }
+}

@@ -1,0 +1,105 @@
+// Runs and records the work of a request that is no command.
+
+internal import ApusCommands
+internal import ApusKeyspace
+package import ApusProtocol
+
+extension ShardAccess {
+    /// Treats `body` like the body of EXEC: records its changes together, and serves the clients that wait for them.
+    ///
+    /// - Parameter body: writes the reply, or changes nothing and returns why the request must be tried again.
+    package func perform(_ request: Arguments, for session: Session, _ body: () -> Postponement?) -> Interruption? {
+        executor.settle()
+        let mark = reply.mark
+        executor.frame.beginReply(at: mark)
+        let postponement = body()
+        executor.call.restore(TransactionCommands.exec, request)
+        if let postponement {
+            reply.rewind(to: mark)
+            // A look-up may have removed an expired key that clients wait for.
+            if executor.call.mustHandleWaits { executor.serveReady() }
+            return .postponed(postponement)
+        }
+        executor.recordEffects()
+        session.lastCommand = TransactionCommands.exec
+        if executor.attend(session, since: mark, ticks: 0) { return .suspended }
+        return session.obstacles.contains(.killed) ? .closes : nil
+    }
+
+    /// Makes the reply wait for the write quorum.
+    package func noteUseOfData() { executor.frame.dataUse = .certain }
+
+    /// Runs admitted commands as one transaction, and writes their replies as one array.
+    ///
+    /// - Parameter before: called with the index of each command before it runs, and with nil after the last.
+    package func run(_ statements: [Statement], for session: Session, before: (Int?) -> Void = { _ in }) {
+        func select(_ database: Int) {
+            executor.call.database = database
+            session.database = database
+        }
+        let database = session.database
+        executor.frame.enterTransaction()
+        reply.array(statements.count)
+        for (index, statement) in statements.enumerated() {
+            before(index)
+            // An overlay finds the changes of its keys among the effects.
+            if executor.frame.overlay != nil { executor.call.isObserved = true }
+            select(statement.database)
+            executor.performInside(statement.command, statement.words.arguments, session)
+            _ = executor.frame.takePauseRequest()
+        }
+        before(nil)
+        executor.frame.leaveTransaction()
+        select(database)
+    }
+
+    /// Applies a change that another node has recorded, within `run`. It has no reply.
+    ///
+    /// - Parameter isQuiet: whether that node has published its events.
+    package func apply(_ change: Statement, isQuiet: Bool) {
+        assert(executor.isInTransaction)
+        let mark = reply.mark
+        executor.call.database = change.database
+        executor.frame.beginChange(isQuiet: isQuiet)
+        executor.apply(change.command, change.words.arguments, .none)
+        executor.frame.endChange()
+        if reply.firstByte(since: mark) == UInt8(ascii: "-") {
+            executor.report(
+                "== CRITICAL == The change '\(change.command.name)' of a transaction across shards has failed"
+            )
+        }
+        reply.rewind(to: mark)
+        reply.hasNewError = false
+    }
+
+    /// Lets the commands of `body` see another Unix time.
+    package func withTime(_ time: Int64, _ body: () -> Void) {
+        let call = executor.call
+        let (former, keyspaces) = (call.now, call.keyspaces.map { ($0, $0.now) })
+        call.now = time
+        for (keyspace, _) in keyspaces { keyspace.now = time }
+        body()
+        call.now = former
+        for (keyspace, now) in keyspaces { keyspace.now = now }
+    }
+
+    package func beginOverlay(_ overlay: any KeyOverlay) {
+        assert(executor.frame.overlay == nil)
+        executor.frame.overlay = overlay
+        if executor.call.effects == nil { executor.call.effects = Effects() }
+    }
+
+    package func endOverlay() {
+        executor.frame.overlay = nil
+        if executor.recorder == nil { executor.call.effects = nil }
+    }
+
+    /// Adds a record for `KeyGuard.replay` to the changes. It travels in a PING, which Redis and Valkey ignore.
+    package func log(_ record: @autoclosure () -> [UInt8]) {
+        guard executor.recorder != nil, let effects = executor.call.effects else { return }
+        record().withBytes { effects.add("PING", $0, in: executor.call.database) }
+    }
+
+    /// Passes the changes so far to the replicas and the append-only file, as one unit.
+    package func recordChanges() { executor.recordEffects() }
+}

@@ -1,0 +1,53 @@
+// Waits with a `WaitSignal`. Such a command never runs again by itself: it only signals that a key may be ready, and
+// its client decides where to take an element.
+//
+// Each change of a list or sorted set signals one client, so that a hundred waiting workers do not all ask for
+// one element. Its pop is a change too, which signals the next if elements are left. The client may also not
+// come. So the next one looks again after a moment.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+
+extension Executor {
+    /// How long a client has for the element that it was told of.
+    private static let claimMilliseconds: Int64 = 50
+
+    /// Signals a client whose key has changed, unless it is behind another one. Returns whether the wait has
+    /// ended.
+    ///
+    /// - Parameter earlierCount: the clients that this change has reached.
+    func signal(_ wait: Wait, earlierCount: inout Int) -> Bool {
+        guard !wait.hasEnded else { return false }
+        defer { earlierCount += 1 }
+        // All readers of a stream may want the same entry.
+        guard earlierCount == 0 || wait.type == .stream else {
+            let time = now + Self.claimMilliseconds
+            if earlierCount == 1 { post(.perform { $0.setRetryTime(time, of: wait) }, to: wait.session.worker) }
+            return false
+        }
+        guard wait.beginTrying() else {
+            earlierCount -= 1
+            return false
+        }
+        wait.endTrying(isServed: true)
+        post(.served(wait, reply: wait.signal?.reply, ticks: 0), to: wait.session.worker)
+        unlist(.wait(wait))
+        return true
+    }
+
+    /// Lets the other waits look at the keys of a client that has left, because it may have been the next in
+    /// line. The partitions must be locked.
+    func passOnSignal(of wait: Wait) {
+        guard wait.onlySignals, wait.type != .stream else { return }
+        for item in wait.items { core.observers[item.partition].waits.makeReady(item) }
+    }
+
+    /// Makes a waiting client try again if the slot map has changed for one of its keys.
+    func signalIfMoved(_ wait: Wait, by map: SlotMap) {
+        let slots = wait.items.map { $0.bytes.withBytes { hashSlot(of: $0) } }
+        guard slots.contains(where: { !map.servesHere($0) && !map.waitsForHandOver($0) }) else { return }
+        _ = unblock(wait.session) { wait.signal?.reply.withBytes($0.append) }
+    }
+}

@@ -1,0 +1,58 @@
+// Decides whether the entry node runs a command of its client itself. If not, the request stays in the client's input,
+// and its `Forwarder` takes it.
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+/// Thread: the worker's.
+final class EntryRouter: SessionRouter {
+    /// Whether remote sessions watch keys for the client.
+    private(set) var watchesElsewhere = false
+
+    @safe private unowned(unsafe) let session: Session
+    private let shard: ShardAccess
+    /// The client's `commandCount` when the other members were sent the change of subscriptions that runs next.
+    private var mirroredAt: Int64 = -1
+
+    init(_ session: Session, _ shard: ShardAccess) {
+        self.session = session
+        self.shard = shard
+    }
+
+    func mayRunHere(_ command: Command, _ arguments: Arguments) -> Bool {
+        // A remote session can fail a write that lacks its quorum, and repeat a read. A client would lose its
+        // connection.
+        func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
+            !shard.hasWriteQuorum && shard.servesKeys(of: command, arguments)
+        }
+        switch command.routing {
+        case .local: return true
+        case .subscription: return isAboutToSubscribe
+        case .watch: return session.transaction != nil  // It gets an error.
+        case .transaction:
+            guard let transaction = session.transaction else { return true }
+            return !watchesElsewhere && !transaction.isAborted
+                && transaction.queued.allSatisfy { queued in
+                    let (command, routing) = (queued.command, queued.command.routing)
+                    return routing.isByKeys
+                        ? servesKeys(of: command, queued.arguments.arguments)
+                        : !routing.needsOwner && routing != .subscription
+                }
+        // A wait must go on when its slot moves.
+        case let routing:
+            return routing.isByKeys && !command.flags.contains(.blocking) && servesKeys(of: command, arguments)
+        }
+    }
+
+    func retries(_ command: Command, after refusal: CommandRefusal) -> Bool {
+        refusal.willPass && command.routing.needsOwner
+    }
+
+    func noteRemoteWatch() { watchesElsewhere = true }
+    func watchesDidEnd() { watchesElsewhere = false }
+
+    /// Whether the other members were sent the change of subscriptions that the next command makes.
+    var isAboutToSubscribe: Bool { mirroredAt == session.commandCount }
+    func noteMirrored() { mirroredAt = session.commandCount }
+}

@@ -1,0 +1,114 @@
+// Decides whether a remote session runs a forwarded command. An owner never forwards, but answers with a `Redirect`.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+internal import ApusTransactions
+
+/// Thread: the worker's.
+final class RemoteRouter: SessionRouter {
+    var options = RemoteOptions()
+
+    @safe private unowned(unsafe) let session: Session
+    private let shard: ShardAccess
+    private let participant: Participant
+
+    init(_ session: Session, on executor: Executor) {
+        self.session = session
+        shard = ShardAccess(executor)
+        participant = Participant(session, shard, executor.core.transactions)
+    }
+
+    var servesAnotherNode: Bool { true }
+    var isAsking: Bool { options.isAsking }
+
+    func place(_ command: Command, _ arguments: Arguments) -> CommandPlacement {
+        guard let map = shard.slotMap, needsOwner(command) else { return .here }
+        let placement = shard.servesKeys(of: command, arguments) ? .here : place(command, arguments, by: map)
+        guard placement == .here else { return placement }
+        if shard.lacksScript(for: command, session) {
+            return answer(command, with: Redirect(.missingScript, ScriptRegistry.missingText))
+        }
+        guard options.onlyWaits, hasKey(of: command, arguments) else { return .here }
+        RemoteNotice.ready.encoded.withBytes(shard.reply.append)
+        return .answered
+    }
+
+    func retries(_ command: Command, after refusal: CommandRefusal) -> Bool {
+        guard needsOwner(command), let redirect = Redirect(refusal) else { return false }
+        return answer(command, with: redirect) == .elsewhere
+    }
+
+    /// Without MULTI or EXEC, the commands between them would run one by one, or never.
+    func exempts(_ command: Command) -> Bool { command === TransactionCommands.multi || command.runsTransaction }
+
+    func handle(unknown request: Arguments) -> RequestHandling { participant.handle(request) }
+
+    /// The entry node has the deadline, and decides where to take an element.
+    func beginWait(_ request: WaitRequest) -> WaitSignal? {
+        let replacements = Dictionary(request.replacements.map { ($0.index, $0.text) }) { $1 }
+        let notice = RemoteNotice.waiting(
+            milliseconds: request.deadline.map { $0 - shard.unixTime },
+            replacements: replacements
+        )
+        notice.encoded.withBytes(shard.reply.append)
+        return WaitSignal(reply: RemoteSession.readyNotice, waitedMilliseconds: Int64(options.waitedMilliseconds))
+    }
+
+    func sessionDidEnd() { participant.close() }
+
+    // MARK: Ownership
+
+    /// A command that usually runs on the entry node may also ask the shards (`FeatureHost.ask`).
+    private func needsOwner(_ command: Command) -> Bool { command.routing.needsOwner || options.expectedSlots != nil }
+
+    private func hasKey(of command: Command, _ arguments: Arguments) -> Bool {
+        command.allKeyPositions(in: arguments).contains {
+            shard.contains(KeyName(arguments[$0].array, in: session.database))
+        }
+    }
+
+    private func place(_ command: Command, _ arguments: Arguments, by map: SlotMap) -> CommandPlacement {
+        let slots = shard.slots(of: command, arguments, session)
+        guard map.isPrimary else {
+            // A replica may know its successor before the entry node does.
+            let moved = slots.first.flatMap { slot in map.owner(of: slot).map { Redirect(.moved($0), slot: slot, map) }
+            }
+            return answer(command, with: moved ?? Redirect(.unavailable, "its node is a replica"))
+        }
+        if let expected = options.expectedSlots {
+            if map.hasWaitingSlots { return .busy }
+            guard expected != map.servedSlots else { return .here }
+            return answer(command, with: Redirect(.unavailable, "the nodes do not agree on their slots yet"))
+        }
+        if command.routing == .cursor { return place(command, at: PortableCursor(arguments[1]), by: map) }
+
+        let watched = command.runsTransaction ? session.watchedKeys.map(\.slot) : []
+        if map.hasWaitingSlots, (slots + watched).contains(where: map.waitsForHandOver) { return .busy }
+        // A change of a watched key may have happened elsewhere.
+        if let slot = watched.first(where: { !map.servesHere($0) }) {
+            return answer(command, with: Redirect(.splitSlot, slot: slot))
+        }
+        if slots.isEmpty, map.health == .fail { return answer(command, with: Redirect(.down, slot: 0, map)) }
+        guard !slots.allSatisfy(map.servesHere),
+            let (slot, route) = shard.firstUnservedSlot(of: command, arguments, session, by: map)
+        else { return .here }
+        return answer(command, with: Redirect(route, slot: slot, map))
+    }
+
+    private func place(_ command: Command, at cursor: PortableCursor, by map: SlotMap) -> CommandPlacement {
+        guard !map.waitsForHandOver(cursor.slot) else { return .busy }
+        let route = map.route(cursor.slot, options.isAsking ? [.asking, .write] : .write) {
+            KeyPresence(distinctCount: 1, missingCount: cursor.isAtTarget ? 1 : 0)
+        }
+        return route == .here ? .here : answer(command, with: Redirect(route, slot: cursor.slot, map))
+    }
+
+    /// The entry node sends a transaction again from its start.
+    private func answer(_ command: Command, with redirect: Redirect) -> CommandPlacement {
+        shard.dismiss(command, of: session, showsData: redirect.kind == .ask || redirect.kind == .splitSlot)
+        RemoteNotice.redirect(redirect).encoded.withBytes(shard.reply.append)
+        return .elsewhere
+    }
+}

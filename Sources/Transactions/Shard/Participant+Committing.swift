@@ -1,0 +1,90 @@
+// The second phase: a participant runs or drops what it has prepared, and frees the keys.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+
+extension Participant {
+    func commit(_ request: Step.Commit) throws(StepError) -> StepAnswer {
+        if let readSet, readSet.id == request.id {
+            return try commit(readSet)
+        }
+        let participant = request.writeSet.participant
+        let prepared = table.prepared(request.id).flatMap {
+            $0.intent.participant == participant ? $0 : nil
+        }
+        // With the partition of the participant, no one finds an intent gone whose changes are not in the log yet.
+        var partitions = prepared?.locks.partitions(of: shard.partitions) ?? .none
+        partitions.insert(shard.partitions.partition(ofSlot: participant.slot))
+        try lock(partitions)
+        let map = try requirePrimary()
+        guard let prepared else {
+            // The former primary or the file may have brought the intent meanwhile.
+            if table.prepared(request.id)?.intent.participant == participant { throw .wait(.busy) }
+            return try answerWithoutIntent(request, by: map)
+        }
+        let statements = try shard.find(prepared.intent.commands, for: session)
+        let changes = try shard.find(request.writeSet.changes, for: session)
+        if let reason = shard.postponement(ofAdmitted: statements, writes: prepared.heldUnder == nil) {
+            throw .wait(reason)
+        }
+        guard table.release(request.id, at: shard.now) else { return try answerWithoutIntent(request, by: map) }
+        shard.keysDidBecomeFree()
+        guard prepared.heldUnder ?? map === map else { return .unknown }
+        if prepared.heldUnder == nil { log(.release(request.id)) }
+        let start = shard.reply.mark
+        shard.reply.version = prepared.intent.version
+        // Another node's clock must not make keys expire that were there at `prepare`, or are by the own clock.
+        shard.withTime(min(max(request.time, prepared.intent.time), shard.unixTime)) {
+            // The home's changes are applied where their commands stand among those of the intent.
+            var pending = Array(zip(request.writeSet.changes, changes))[...]
+            shard.run(statements, for: session) { next in
+                let end = next.map { prepared.intent.commands[$0].index } ?? .max
+                while let (item, change) = pending.first, item.index < end {
+                    pending.removeFirst()
+                    shard.apply(change, isQuiet: item.isQuiet)
+                }
+            }
+        }
+        shard.reply.version = session.version
+        if !request.isForClient, !shard.reply.hasOverflowed {
+            table.keep(replies: shard.reply.bytes(since: start).array, of: request.id, participant, at: shard.now)
+            shard.reply.rewind(to: start)
+        }
+        return .done
+    }
+
+    func abort(_ id: TransactionID) throws(StepError) -> StepAnswer {
+        if readSet?.id == id { endReadSet() }
+        guard let prepared = table.prepared(id) else { return .unknown }
+        try lock(prepared.locks.partitions(of: shard.partitions))
+        if prepared.heldUnder == nil { try requireLog() }
+        guard table.release(id, at: shard.now) else { return .unknown }
+        if prepared.heldUnder == nil { log(.release(id)) }
+        shard.keysDidBecomeFree()
+        return .done
+    }
+
+    private func answerWithoutIntent(_ request: Step.Commit, by map: SlotMap) throws(StepError) -> StepAnswer {
+        if let replies = table.keptReplies(of: request.id, request.writeSet.participant),
+            request.isForClient
+        {
+            replies.withBytes(shard.reply.append)
+            return .done
+        }
+        let traits: RequestTraits = request.isAsking ? [.write, .asking] : .write
+        switch map.route(
+            request.writeSet.participant.slot,
+            traits,
+            presence: { KeyPresence(distinctCount: 1, missingCount: 1) }
+        )
+        {
+        case .here: return .unknown
+        case .ask(let target): if let member = map.member(target) { return .departed([], to: member.id) }
+        default: break
+        }
+        throw .later("its slot is moving")
+    }
+}

@@ -1,0 +1,71 @@
+// The first phase: a participant checks its subtransaction, locks its keys, and votes.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+
+extension Participant {
+    func prepare(_ request: Step.Prepare) throws(StepError) -> StepAnswer {
+        endReadSet()
+        let work = try ShardWork(request.subtransaction, isHome: request.isHome, session, shard)
+        let map = try admit(work, logs: request.mode == .durable)
+        // These look-ups remove expired keys, which the locks would keep.
+        try checkWatches(of: request.subtransaction)
+        let transfers = request.isHome ? [] : request.subtransaction.transfers
+        var vote = StepAnswer.Vote()
+        for transfer in transfers {
+            let byteCount = shard.withEntry(transfer.key) { $1.memoryUsage(of: $0) }
+            if transfer.need == .value { vote.byteCount += byteCount ?? 0 }
+        }
+        guard vote.byteCount <= request.copyByteLimit else { return .tooLarge }
+        if request.mode == .optimistic {
+            try beginReadSet(work, as: request.id, under: map)
+        } else {
+            try hold(work, for: request, under: map)
+        }
+        vote.transfers = transfers.map(fill)
+        vote.isOutOfMemory = !transfers.isEmpty && shard.isOutOfMemory
+        for key in request.subtransaction.isWatched ? session.watchedKeys : [] {
+            let expiry = shard.withEntry(key) { entry, _ in entry.expiry ?? .max }
+            vote.validUntil = min(vote.validUntil, expiry ?? .max)
+        }
+        return .vote(vote)
+    }
+
+    private func hold(_ work: ShardWork, for request: Step.Prepare, under map: SlotMap)
+        throws(StepError)
+    {
+        let intent = Intent(request, keys: work.keys, time: shard.unixTime, version: session.version)
+        let isLogged = request.mode == .durable
+        let prepared = PreparedTransaction(
+            intent,
+            work.locks,
+            heldUnder: isLogged ? nil : map,
+            at: shard.now,
+            timeoutMilliseconds: request.timeoutMilliseconds
+        )
+        switch table.prepare(prepared, for: session.sessionAddress, waits: request.waits) {
+        case .admitted: break
+        case .blocked: throw request.waits ? .wait(.conditions) : .answer(.conflict)
+        case .closed: throw .later("its slot is moving")
+        }
+        attempt = request.id
+        if isLogged { log(.intent(intent)) }
+        shard.confirmConditions()
+    }
+
+    private func fill(_ transfer: KeyTransfer) -> KeyTransfer {
+        var transfer = transfer
+        transfer.content =
+            shard.withEntry(transfer.key) { entry, keyspace -> KeyContent? in
+                switch transfer.need {
+                case .value: return KeyContent(of: entry, in: keyspace)
+                case .listToFill where entry.type == .list, .setToFill where entry.type == .set: return nil
+                default: return KeyContent(payload: [], expiry: entry.expiry)
+                }
+            } ?? nil
+        return transfer
+    }
+}

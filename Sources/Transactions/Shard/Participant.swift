@@ -1,0 +1,163 @@
+// A shard's side of two-phase commit: takes the steps that one remote session brings, and makes the checks that they
+// share. The home is a participant, too, and also decides.
+
+internal import ApusCluster
+internal import ApusCommands
+package import ApusEngine
+internal import ApusKeyspace
+package import ApusProtocol
+
+/// Memory: the router of the session owns it. Thread: the worker's.
+package final class Participant {
+    @safe unowned(unsafe) let session: Session
+    let shard: ShardAccess
+    let table: TransactionTable
+    /// The last attempt for which the session has locked keys.
+    var attempt: TransactionID?
+    var readSet: ReadSet?
+
+    package init(_ session: Session, _ shard: ShardAccess, _ table: TransactionTable) {
+        self.session = session
+        self.shard = shard
+        self.table = table
+    }
+
+    /// Takes the step in a request of the session.
+    package func handle(_ request: Arguments) -> RequestHandling {
+        do {
+            guard let step = try Step(request) else { return .unknown }
+            return .handled(shard.perform(request, for: session) { answer(step) })
+        } catch {
+            return .handled(.closes)
+        }
+    }
+
+    /// The session has ended.
+    package func close() {
+        endReadSet()
+        if let attempt { table.orphan(attempt, at: shard.now) }
+    }
+
+    private func answer(_ step: Step) -> Postponement? {
+        let reply = shard.reply
+        let mark = reply.mark
+        reply.array(2)
+        let start = reply.mark
+        switch Result(catching: { () throws(StepError) in try take(step) }) {
+        case .success(let answer), .failure(.answer(let answer)):
+            if reply.mark == start { reply.array(0) }
+            answer.write(to: reply)
+            if !step.isAnswered { reply.rewind(to: mark) } else if answer.dependsOnData { shard.noteUseOfData() }
+            return nil
+        case .failure(.wait(let reason)):
+            assert(reply.mark == start, "a step that waits has run no command")
+            return reason
+        }
+    }
+
+    private func take(_ step: Step) throws(StepError) -> StepAnswer {
+        switch step {
+        case .greet: table.greeting(under: try requirePrimary(), at: shard.now)
+        case .prepare(let request): try prepare(request)
+        case .decide(let request): try decide(request)
+        case .commit(let request): try commit(request)
+        case .resolve(let id, let homeSlot): try resolve(id, homeSlot: homeSlot)
+        case .abort(let id, _): try abort(id)
+        case .forget(let id, _): try forget(id)
+        }
+    }
+
+    // MARK: The node
+
+    @discardableResult
+    func requirePrimary() throws(StepError) -> SlotMap {
+        if let refusal = shard.authorityRefusal { throw .refused(refusal) }
+        guard let map = shard.slotMap else { preconditionFailure("a primary has a slot map") }
+        return map
+    }
+
+    /// Throws if no record may be logged now. Waiting would hold up the session's reads.
+    func requireLog() throws(StepError) {
+        try requirePrimary()
+        if shard.postponement(ofAdmitted: [], writes: true) != nil { throw .later("its writes are paused") }
+    }
+
+    func lock(_ partitions: PartitionSet) throws(StepError) {
+        guard shard.lock(partitions, for: session) else { throw .wait(.busy) }
+    }
+
+    func log(_ record: @autoclosure () -> Record) { shard.log(record().encoded) }
+
+    // MARK: A subtransaction
+
+    /// Locks the partitions of a subtransaction, and checks that its commands may run here now.
+    func admit(_ work: ShardWork, logs: Bool, isOtherFull: Bool = false) throws(StepError) -> SlotMap {
+        let verdict = try shard.admit(
+            work.part(logs: logs),
+            in: work.partitions,
+            for: session,
+            isOtherFull: isOtherFull
+        ) { () throws(StepError) in
+            try checkOwnership(of: work, by: requirePrimary())
+        }
+        switch verdict {
+        case .run, .runUnlocked: return try requirePrimary()
+        case .postpone(let reason): throw .wait(reason)
+        case .refuse(let refusal): throw .refused(refusal)
+        }
+    }
+
+    func waitForLocks(of work: ShardWork, waits: Bool = true) throws(StepError) {
+        guard table.isActive,
+            !table.admit(work.locks, for: session.sessionAddress, waits: waits, at: shard.now)
+        else { return }
+        throw waits ? .wait(.conditions) : .answer(.conflict)
+    }
+
+    /// Throws if the subtransaction has watches, and one of their keys has changed.
+    func checkWatches(of subtransaction: Subtransaction) throws(StepError) {
+        guard subtransaction.isWatched,
+            session.watches.isEmpty || !session.watches.allSatisfy(shard.isIntact)
+        else { return }
+        throw .answer(.brokenWatch)
+    }
+
+    private func checkOwnership(of work: ShardWork, by map: SlotMap) throws(StepError) {
+        if map.hasWaitingSlots,
+            work.locks.isEverything || work.locks.slots.contains(where: map.waitsForHandOver)
+        {
+            throw .wait(.busy)
+        }
+        if let expected = work.subtransaction.expectedSlots, expected != map.servedSlots {
+            throw .later("the nodes do not agree on their slots yet")
+        }
+        // A change of a watched key may have happened elsewhere.
+        if work.subtransaction.isWatched,
+            session.watchedKeys.contains(where: { !map.servesHere($0.slot) })
+        {
+            throw .answer(.brokenWatch)
+        }
+        guard !work.locks.slots.allSatisfy(map.servesHere) else { return }
+        let imports = Set(work.subtransaction.imports)
+        var departed: [NodeIndex: [KeyName]] = [:]
+        for name in work.keys where !map.servesHere(name.slot) {
+            if imports.contains(name), map.importSource(of: name.slot) != nil { continue }
+            guard map.isMine(name.slot), let target = map.migrationTarget(of: name.slot) else {
+                throw .later("its slot is moving")
+            }
+            if !shard.contains(name) { departed[target, default: []].append(name) }
+        }
+        guard let (target, keys) = departed.min(by: { $0.key < $1.key }) else { return }
+        throw map.member(target).map { .answer(.departed(keys, to: $0.id)) } ?? .later("its slot is moving")
+    }
+}
+
+extension StepAnswer {
+    /// Whether it must wait for the write quorum.
+    fileprivate var dependsOnData: Bool {
+        switch self {
+        case .term, .conflict, .later, .refused: false
+        default: true
+        }
+    }
+}

@@ -1,0 +1,81 @@
+// A subtransaction, with its commands and keys as this node finds them.
+
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+
+struct ShardWork {
+    let subtransaction: Subtransaction
+    let statements: [Statement]
+    /// This shard's keys that the commands name, that are copied, or that are watched.
+    private(set) var keys: [KeyName] = []
+    private(set) var locks = LockSet()
+    private(set) var partitions = PartitionSet.none
+    private let remoteStatements: [Statement]
+    private var flags: CommandFlags = []
+
+    /// - Parameter isHome: whether the transfers are the keys of other shards.
+    init(_ subtransaction: Subtransaction, isHome: Bool, _ session: Session, _ shard: ShardAccess) throws(StepError) {
+        self.subtransaction = subtransaction
+        statements = try shard.find(subtransaction.commands, for: session)
+        remoteStatements = try shard.find(subtransaction.checks, for: session)
+        let transferred = subtransaction.transfers.map(\.key)
+        guard (transferred + subtransaction.exports).allSatisfy({ $0.database < shard.partitions.databaseCount })
+        else { throw .missingDatabase }
+        let foreign = isHome ? Set(transferred) : []
+        for statement in statements { add(statement, except: foreign, shard) }
+        for statement in remoteStatements { flags.formUnion(statement.command.flags.intersection(.write)) }
+        if !isHome { keys += transferred }
+        if subtransaction.isWatched { keys += session.watchedKeys }
+        for name in keys { shard.withKey(name) { locks.add($0) } }
+        partitions.formUnion(locks.partitions(of: shard.partitions))
+        for name in foreign { partitions.insert(shard.partitions.partition(ofSlot: name.slot)) }
+        // A snapshot must not begin between the changes and the entry in the transaction table.
+        if partitions.isEmpty { partitions = .only(0) }
+    }
+
+    /// Returns the work as `Admission` needs it.
+    ///
+    /// - Parameter logs: whether the step writes a record, which a pause of writes must hold back.
+    func part(logs: Bool) -> TransactionPart {
+        TransactionPart(
+            statements,
+            remote: remoteStatements,
+            keys: keys,
+            flags: logs ? flags.union(.mayReplicate) : flags
+        )
+    }
+
+    private mutating func add(_ statement: Statement, except foreign: Set<KeyName>, _ shard: ShardAccess) {
+        let (command, arguments) = (statement.command, statement.words.arguments)
+        command.forEachKey(in: arguments, selected: statement.database, databaseCount: shard.partitions.databaseCount) {
+            let name = KeyName(arguments[$0].array, in: $1)
+            if foreign.isEmpty || !foreign.contains(name) { keys.append(name) }
+        }
+        flags.formUnion(shard.flags(of: command, arguments))
+        if case .keys = command.scope, !command.keys.isEmpty { return }
+        locks.addUndeclaredKeys(of: command, arguments, shard)
+        partitions.formUnion(shard.partitions(of: command, arguments))
+    }
+}
+
+extension ShardAccess {
+    /// Looks up commands that another node has sent.
+    func find(_ items: [ShardCommand], for session: Session) throws(StepError) -> [Statement] {
+        try items.map { item throws(StepError) in
+            let arguments = item.words.arguments
+            guard let command = command(recordedAs: arguments, for: session), command.arity.allows(arguments.count),
+                !command.runsTransaction, !command.flags.contains(.protected) || session.mayDebug
+            else { throw .answer(.refused("ERR The node of the keys does not allow a command of the transaction")) }
+            guard item.database < partitions.databaseCount else { throw .missingDatabase }
+            return Statement(command, item.words, in: item.database)
+        }
+    }
+}
+
+extension StepError {
+    fileprivate static let missingDatabase = answer(
+        .refused("ERR DB index is out of range on the node of the keys. Its cluster-databases is smaller")
+    )
+}
