@@ -56,7 +56,7 @@ final class Batch: GatewayJob {
     /// All parts before this one were sent.
     private var nextPart = 0
     private var inFlight = InFlight()
-    private var merger = BatchMerger()
+    private var merger = ReplyMerger()
 
     func begin(with topology: Topology, at now: Int64) { (self.topology, progressTime) = (topology, now) }
 
@@ -119,7 +119,7 @@ final class Batch: GatewayJob {
             nextPart = index
             guard requiredStream == nil else { return giveUp(nil) }
             let (topology, part) = (client.gateway.topology, plan.parts[index])
-            if part.keys.count > 1, plan.operations[part.operation].merge != nil {
+            if part.keys.count > 1, plan.operations[part.operation].isSplittable {
                 plan.splitAgain(index, topology.map, isolating: openSlot.take())
                 isSplitByMove = false
             } else if crossShardJob != nil || exchange(&isSplitByMove, with: false)
@@ -307,15 +307,19 @@ final class Batch: GatewayJob {
         var failure: Int?
         for index in parts {
             switch plan.parts[index].state {
-            case .answered(let lane, let range): merger.add(lanes[lane].stream.received[range])
+            case .answered(let lane, let range):
+                merger.add(
+                    lanes[lane].stream.received[range],
+                    keys: plan.keys[plan.parts[index].keys].lazy.map(\.number)
+                )
             case .failed(let error): if failure == nil || errors[error]?.isUnknownOutcome == true { failure = error }
             case .ranAcrossShards(let reply): return crossShardReplies[reply].withBytes(output.append)
             case .unsent, .sent: preconditionFailure("a part has no reply")
             }
         }
         if let failure, errors[failure] == nil { return output.nullArray() }
-        guard let error = failure.flatMap({ errors[$0] }) ?? merger.firstError.map(GatewayError.passed) else {
-            return merger.write(parts, of: plan, to: output)
+        guard let error = failure.flatMap({ errors[$0] }) ?? merger.firstError.map({ .passed($0.headLine.text) }) else {
+            return merger.write(for: plan.operations[plan.parts[parts.lowerBound].operation].command, to: output)
         }
         output.error(gateway.text(of: error, isPartial: plan.parts[parts.lowerBound].writes && merger.hasSuccess))
     }

@@ -19,8 +19,7 @@ struct BatchPlan {
         @safe unowned(unsafe) let command: Command
         /// The whole request in `requests`.
         let request: Range<Int>
-        /// How the replies of the parts are joined; nil if the command cannot be split.
-        let merge: ReplyMerge?
+        let isSplittable: Bool
     }
 
     struct Part {
@@ -55,8 +54,7 @@ struct BatchPlan {
     var parts: [Part] = []
     private(set) var keys: [Key] = []
     private let requests = ReplyBuffer(capacity: 1024)
-    /// The keys of the command that is being split, which have no part yet.
-    private var unassigned: [Key] = []
+    private var splitter = KeySplitter<Key>()
 
     var commandCount: Int { operations.count }
 
@@ -69,7 +67,6 @@ struct BatchPlan {
         operations.removeAll(keepingCapacity: true)
         parts.removeAll(keepingCapacity: keepsCapacity)
         keys.removeAll(keepingCapacity: keepsCapacity)
-        unassigned.removeAll(keepingCapacity: keepsCapacity)
         requests.clear(keeping: 32 << 10)
     }
 
@@ -81,7 +78,7 @@ struct BatchPlan {
         if command.keyRange.isSingle {
             let slot = hashSlot(of: arguments[command.keyRange.first])
             parts.append(Part(operation: operations.count, request: range, slot: slot, writes: writes))
-            return operations.append(Operation(command: command, request: range, merge: nil))
+            return operations.append(Operation(command: command, request: range, isSplittable: false))
         }
         let (start, topology) = (keys.count, gateway.topology)
         command.forEachKey(in: arguments) {
@@ -91,9 +88,9 @@ struct BatchPlan {
         parts.append(
             Part(operation: operations.count, request: range, slot: slot, keys: start..<keys.count, writes: writes)
         )
-        let merge = gateway.splits(command, arguments) ? command.merge(for: arguments) : nil
-        operations.append(Operation(command: command, request: range, merge: merge))
-        if merge != nil {
+        let isSplittable = gateway.splits(command, arguments)
+        operations.append(Operation(command: command, request: range, isSplittable: isSplittable))
+        if isSplittable {
             split(parts.count - 1, arguments, topology.map, isolating: nil)
         }
     }
@@ -105,7 +102,7 @@ struct BatchPlan {
         var part = Part(operation: operations.count, request: range, slot: slots[0], writes: writes)
         (part.keys, part.leadingReplyCount) = (start..<keys.count, count - 1)
         parts.append(part)
-        operations.append(Operation(command: command, request: range, merge: nil))
+        operations.append(Operation(command: command, request: range, isSplittable: false))
     }
 
     private func append(_ bytes: Bytes) -> Range<Int> {
@@ -139,30 +136,22 @@ struct BatchPlan {
         guard whole.keys.count > 1, slots(of: whole).contains(where: { $0 == isolated || map.owner(of: $0) != owner }),
             let layout = KeyLayout(operations[whole.operation].command, arguments)
         else { return }
-        unassigned.append(contentsOf: keys[whole.keys])
         // If the last value is missing, its key alone gets the error, and no other is changed.
-        if layout.end > arguments.count { unassigned.removeFirst(unassigned.count - 1) }
+        splitter.begin(keys[whole.keys].suffix(layout.end > arguments.count ? 1 : .max))
         parts.remove(at: index)
         var (place, end) = (index, whole.keys.lowerBound)
-        while let first = unassigned.first {
-            let (start, owner, offset) = (end, map.owner(of: first.slot), requests.mark)
-            var leftCount = 0
-            for position in unassigned.indices {
-                let key = unassigned[position]
-                if position == 0 || first.slot != isolated && key.slot != isolated && map.owner(of: key.slot) == owner {
-                    keys[end] = key
-                    end += 1
-                } else {
-                    unassigned[leftCount] = key
-                    leftCount += 1
-                }
-            }
-            unassigned.removeLast(unassigned.count - leftCount)
-            layout.write(arguments, keys: keys[start..<end].lazy.map(\.number), to: requests)
+        func areTogether(_ one: Key, _ other: Key) -> Bool {
+            one.slot != isolated && other.slot != isolated && map.owner(of: one.slot) == map.owner(of: other.slot)
+        }
+        while splitter.nextPart(areTogether: areTogether) {
+            let (start, offset) = (end, requests.mark)
+            end += splitter.part.count
+            keys.replaceSubrange(start..<end, with: splitter.part)
+            layout.write(arguments, keys: splitter.part.lazy.map(\.number), to: requests)
             var part = Part(
                 operation: whole.operation,
                 request: offset..<requests.mark,
-                slot: first.slot,
+                slot: keys[start].slot,
                 writes: whole.writes
             )
             (part.keys, part.isPiece) = (start..<end, true)

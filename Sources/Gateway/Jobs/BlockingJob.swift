@@ -122,14 +122,14 @@ final class BlockingJob: GatewayJob {
             if !topology.areOnOneShard(slots) { move = move ?? .isDue }
             return
         }
-        for key in slots.indices where !doneKeys.contains(key) {
-            // The order of the keys is their priority, so only neighbours share a group, unless all keys are read.
-            let candidates = groups.indices.suffix(command.routing == .allReady ? .max : 1)
-            let place = candidates.first { index in
-                let pair = [slots[groups[index].keys[0]], slots[key]]
-                return openSlots.isDisjoint(with: pair) && topology.areOnOneShard(pair)
-            }
-            if let place { groups[place].keys.append(key) } else { groups.append(Group(keys: [key])) }
+        func areTogether(_ one: Int, _ other: Int) -> Bool {
+            let pair = [slots[one], slots[other]]
+            return openSlots.isDisjoint(with: pair) && topology.areOnOneShard(pair)
+        }
+        var splitter = KeySplitter<Int>()
+        splitter.begin(slots.indices.filter { !doneKeys.contains($0) })
+        while splitter.nextPart(onlyNeighbors: command.routing != .allReady, areTogether: areTogether) {
+            groups.append(Group(keys: splitter.part))
             guard groups.count <= Self.groupLimit else {
                 return failure = .passed(
                     "ERR The keys change between shards more than \(Self.groupLimit) times, which is the gateway's limit"
@@ -295,6 +295,10 @@ final class BlockingJob: GatewayJob {
     private func writeStreams(to reply: ReplyBuffer) {
         guard let layout else { return }
         let names = slots.indices.map { words[layout.position(ofKey: $0)] }
-        replies.withEachBytes { ReplyMerge.writeStreams($0, named: names, to: reply) }
+        replies.withEachBytes { replies in
+            var merger = ReplyMerger()
+            for part in replies { merger.add(part, keys: []) }
+            merger.write(for: command, keyNames: names, to: reply)
+        }
     }
 }

@@ -81,10 +81,13 @@ struct TransactionLayout {
                 own.append(Piece(part: part))
             }
         case .split:
-            for (number, key) in placed.keys.enumerated() {
-                let part = try part(of: placement.location(of: key, in: placed), slot: key.slot, map)
-                if !own.contains(where: { $0.part == part }) { own.append(Piece(part: part)) }
-                for place in own.indices where own[place].part == part { own[place].keys.append(number) }
+            let nodes = placed.keys.map { placement.location(of: $0, in: placed) }
+            var splitter = KeySplitter<Int>()
+            splitter.begin(nodes.indices)
+            while splitter.nextPart(areTogether: { nodes[$0] == nodes[$1] }), let first = splitter.part.first {
+                own.append(
+                    Piece(part: try part(of: nodes[first], slot: placed.keys[first].slot, map), keys: splitter.part)
+                )
             }
         case .atHome, .together:
             guard let key = placed.keys.first else { own = [Piece(part: 0)]; break }
@@ -143,33 +146,14 @@ struct TransactionLayout {
         arrays.withEachBytes { arrays in
             var replies = arrays.map { $0.elements[...] }
             guard replies.map(\.count) == parts.map(\.subtransaction.commands.count) else { return false }
+            var merger = ReplyMerger()
             for (placed, own) in zip(placement.commands, pieces) {
-                Self.merge(own.map { replies[$0.part].removeFirst() }, of: own, placed, to: output)
+                merger.begin()
+                for piece in own { merger.add(replies[piece.part].removeFirst(), keys: piece.keys) }
+                merger.write(for: placed.command, keyNames: placed.keys.map { placed.name(of: $0).bytes }, to: output)
             }
             return true
         }
     }
 
-    private static func merge(_ replies: [Bytes], of pieces: [Piece], _ placed: PlacedCommand, to output: ReplyBuffer) {
-        guard replies.count > 1 else { return output.append(replies[0]) }
-        let error = replies.first(where: \.isError)
-        switch placed.command.routing {
-        case .allReady:
-            // Entries that XREADGROUP has taken must reach the client, even if another shard lacks the group.
-            let found = replies.filter { !$0.isError && !$0.isNull }
-            guard !found.isEmpty, error == nil || placed.command.mayChangeAnything else {
-                return output.append(error ?? replies[0])
-            }
-            ReplyMerge.writeStreams(found, named: placed.keys.map { placed.name(of: $0).bytes }, to: output)
-        case .split(.inKeyOrder) where error == nil:
-            var elements = [Bytes?](repeating: nil, count: placed.keys.count)
-            for (piece, reply) in zip(pieces, replies) {
-                for (number, element) in zip(piece.keys, reply.elements) { elements[number] = element }
-            }
-            output.array(elements.count)
-            for element in elements { if let element { output.append(element) } else { output.null() } }
-        case .split(let merge), .shards(let merge): merge.write(replies, to: output)
-        default: output.append(replies[0])
-        }
-    }
 }
