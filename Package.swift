@@ -197,7 +197,16 @@ let package = Package(
             dependencies: ["Apus"] + modules(["Cluster", "CSystem", "Protocol"]),
             swiftSettings: rules
         ),
-        tests(of: "Gateway", with: "Cluster", "Commands", "Engine", "Protocol", "System"),
+        tests(
+            of: "Gateway",
+            with: "Cluster",
+            "Commands",
+            "Engine",
+            "NodeSimulator",
+            "Protocol",
+            "System",
+            "Transactions"
+        ),
         tests(of: "Link", with: "Cluster", "Protocol", "System"),
         tests(of: "Server", with: "NodeCommands", "Metrics", "Storage", "System", "Engine"),
     ]

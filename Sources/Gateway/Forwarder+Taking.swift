@@ -2,16 +2,34 @@
 
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusEngine
+package import ApusEngine
 package import ApusProtocol
 internal import ApusTransactions
 
 extension Forwarder {
+    /// Like `Executor.run`, but suspends the client at the first request that must be forwarded.
+    package func run(_ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        let executor = gateway.executor
+        // With a write quorum, the executor must not run a command on its fast path, where it does not ask the router.
+        if !executor.isStalled, expectsForwarding || ShardAccess(executor).hasWriteQuorum,
+            let count = take(input, isAdmitted: false)
+        {
+            executor.forgetLastRun()
+            return (count, .suspended)
+        }
+        let (consumed, interruption) =
+            executor.isStalled ? executor.runWhileStalled(session, input) : executor.run(session, input)
+        if executor.hasRecordedInRun { noteOwnWrite() }
+        guard case .elsewhere = interruption else { return (consumed, interruption) }
+        guard let count = take(input[consumed..<input.count], isAdmitted: true) else { return (input.count, .closes) }
+        return (consumed + count, .suspended)
+    }
+
     /// Begins a job with the first requests of `input`.
     ///
     /// - Parameter isAdmitted: whether the executor has admitted the first request, and has found that it cannot run it.
     /// - Returns: the number of bytes that were taken; nil if the executor must run the first request.
-    package func take(_ input: Bytes, isAdmitted: Bool) -> Int? {
+    private func take(_ input: Bytes, isAdmitted: Bool) -> Int? {
         guard isAdmitted || session.mayForwardDirectly else { return nil }
         expectsForwarding = false
         var parser = RequestReader(input, for: session, gateway)

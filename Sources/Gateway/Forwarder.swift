@@ -43,7 +43,7 @@ package final class Forwarder {
     var watches = RemoteWatches()
     var batchLimit = BatchLimit()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
-    package internal(set) var expectsForwarding = false
+    var expectsForwarding = false
     /// Whether the last blocking command had to wait, so that the next one probably finds nothing either.
     var isIdleConsumer = false
     /// The nodes that have got writes since the last WAIT.
@@ -77,7 +77,9 @@ package final class Forwarder {
 
     /// Suspends the client until `job` is done. It begins after the earlier replies were sent.
     func begin(_ job: any GatewayJob, commandCount: Int, byteCount: Int) {
-        (self.job, start, requestByteCount) = (job, (Clock.monotonicNanoseconds(), commandCount), byteCount)
+        (self.job, start, requestByteCount) = (
+            job, (gateway.executor.host.monotonicNanoseconds, commandCount), byteCount
+        )
         gateway.heldByteCount += byteCount
         gateway.counters.forwardedCount += commandCount
         session.commandCount &+= Int64(commandCount)
@@ -122,7 +124,7 @@ package final class Forwarder {
         if !isBlocked {
             gateway.counters.timedCount += start.commandCount
             gateway.counters.delayMicroseconds +=
-                start.commandCount * Int(Clock.monotonicNanoseconds() - start.nanoseconds) / 1000
+                start.commandCount * Int(gateway.executor.host.monotonicNanoseconds - start.nanoseconds) / 1000
         }
         endJob()
         gateway.host.finishForwarding(for: session, with: reply)
@@ -182,7 +184,7 @@ package final class Forwarder {
     func noteWrite(on node: NodeID) { if !writtenNodes.contains(node) { writtenNodes.append(node) } }
 
     /// Notes a write that the executor has run without the gateway.
-    package func noteOwnWrite() { gateway.topology.map.members.first.map { noteWrite(on: $0.id) } }
+    func noteOwnWrite() { gateway.topology.map.members.first.map { noteWrite(on: $0.id) } }
 
     func didReceive(byteCount: Int) {
         // The messages of a subscriber do not stay with the job.

@@ -5,7 +5,7 @@
 package import ApusCluster
 package import ApusConfiguration
 package import ApusEngine
-package import ApusLink
+internal import ApusLink
 internal import ApusProtocol
 package import ApusSystem
 package import ApusTransactions
@@ -21,13 +21,14 @@ package final class Gateway {
     package var settings = GatewaySettings() {
         didSet { (coordination.timeoutMilliseconds, coordination.copyByteLimit) = (timeout, settings.copyByteLimit) }
     }
-    let coordination = CoordinatorContext(origin: .random(in: 0 ... .max))
+    let coordination: CoordinatorContext
     /// The buffer in which a job writes its reply.
     let reply = ReplyBuffer()
     let requests = RequestBatch()
     /// The requests and replies that the jobs hold.
     var heldByteCount = 0
 
+    private let seed: UInt64
     private(set) var topology: Topology
     private var outgoing: [NodeID: OutgoingLink] = [:]
     private var incoming: [Poller.Token: IncomingLink] = [:]
@@ -45,7 +46,10 @@ package final class Gateway {
     private var mustMirrorAgain = false
     private var mirrorSecond: Int64 = 0
 
-    package init(_ executor: Executor, host: any GatewayHost) {
+    /// - Parameter seed: a number that no other worker of any run has.
+    package init(_ executor: Executor, host: any GatewayHost, seed: UInt64) {
+        self.seed = seed
+        coordination = CoordinatorContext(origin: seed)
         (self.executor, self.host) = (executor, host)
         // Until the cluster's thread has published a map, no slot has an owner.
         topology = Topology(executor.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet()))
@@ -64,18 +68,18 @@ package final class Gateway {
             link.isReplaced = !topology.isPrimary(link.node) && (link.isReplaced || former.isPrimary(link.node))
         }
         let left = Set(former.map.members.map(\.id)).subtracting(map.members.map(\.id))
-        for node in left { outgoing.removeValue(forKey: node)?.close(because: "it has left the cluster") }
+        for node in left.sorted() { outgoing.removeValue(forKey: node)?.close(because: "it has left the cluster") }
         for link in links.incoming where left.contains(link.entry) { link.close() }
         listLinks()
         mustMirrorAgain = true
         coordination.forgetTerms()
-        for forwarder in forwarders.values { forwarder.topologyDidChange() }
+        for forwarder in forwarders.valuesByKey { forwarder.topologyDidChange() }
     }
 
     /// Closes records of transactions across shards.
     package func recover(_ inDoubt: [Recovery.InDoubt]) {
         if recovery == nil {
-            let (job, session) = (RecoveryJob(), Session(id: 0, worker: executor.index, now: now))
+            let (job, session) = (RecoveryJob(seed: seed), Session(id: 0, worker: executor.index, now: now))
             let forwarder = Forwarder(session, self, as: .ofNode)
             forwarder.begin(job, commandCount: 0, byteCount: 0)
             recovery = (job, forwarder, session)
@@ -111,7 +115,7 @@ package final class Gateway {
         var own: Multiplexer?
         if node == topology.map.ownID {
             let (near, far) = Multiplexer.pair()
-            (own, incoming[nextToken()]) = (near, IncomingLink(from: node, far, self) { true })
+            (own, incoming[nextToken()]) = (near, IncomingLink(from: node, far, self, isLocal: true) { true })
         }
         let link = OutgoingLink(to: node, token: nextToken(), own: own, self)
         outgoing[node] = link
@@ -122,9 +126,11 @@ package final class Gateway {
     /// Takes over a link that the cluster bus has accepted. The caller must watch its descriptor with the result.
     ///
     /// - Parameter isTrusted: whether the secret that the entry node has proved is still valid.
-    package func accept(_ link: Link, from entry: NodeID, isTrusted: @escaping () -> Bool) -> Poller.Token {
+    package func accept(_ link: any LinkConnection, from entry: NodeID, isLocal: Bool, isTrusted: @escaping () -> Bool)
+        -> Poller.Token
+    {
         let token = nextToken()
-        incoming[token] = IncomingLink(from: entry, Multiplexer(link), self, isTrusted: isTrusted)
+        incoming[token] = IncomingLink(from: entry, Multiplexer(link), self, isLocal: isLocal, isTrusted: isTrusted)
         listLinks()
         return token
     }
@@ -136,7 +142,7 @@ package final class Gateway {
 
     private func listLinks() {
         incoming = incoming.filter { !$0.value.isClosed }
-        links = (Array(outgoing.values), Array(incoming.values))
+        links = (outgoing.valuesByKey, incoming.valuesByKey)
     }
 
     func linkDidOpen() { mustMirrorAgain = true }
@@ -246,4 +252,9 @@ package final class Gateway {
             + links.incoming.count { !$0.isClosed && $0.multiplexer.link != nil }
         return figures
     }
+}
+
+extension Dictionary where Key: Comparable {
+    /// An order that is the same in each process, so that a seed repeats a simulation.
+    var valuesByKey: [Value] { sorted { $0.key < $1.key }.map(\.value) }
 }

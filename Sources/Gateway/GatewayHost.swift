@@ -2,7 +2,6 @@
 
 package import ApusCluster
 package import ApusEngine
-package import ApusLink
 package import ApusProtocol
 package import ApusSystem
 
@@ -10,8 +9,11 @@ package protocol GatewayHost: AnyObject {
     // MARK: Links
 
     /// Starts to connect to the bus port of a member, and watches the descriptor with `token`.
-    func openLink(to member: SlotMap.Member, token: Poller.Token) throws(SystemError) -> (Link, any LinkGreeting)
-    func unwatch(_ file: Int32)
+    func openLink(to member: SlotMap.Member, token: Poller.Token) throws(SystemError) -> (
+        any LinkConnection, any LinkGreeting
+    )
+    /// The connection is closed next.
+    func unwatch(_ connection: any LinkConnection)
 
     // MARK: Clients of the gateway
 

@@ -25,9 +25,15 @@ final class IncomingLink {
     private var (heardAt, trustedAt): (Int64, Int64)
 
     /// - Parameter isTrusted: whether the secret that the entry node has proved is still valid.
-    init(from entry: NodeID, _ multiplexer: Multiplexer, _ gateway: Gateway, isTrusted: @escaping () -> Bool) {
+    init(
+        from entry: NodeID,
+        _ multiplexer: Multiplexer,
+        _ gateway: Gateway,
+        isLocal: Bool,
+        isTrusted: @escaping () -> Bool
+    ) {
         (self.entry, self.multiplexer, self.gateway, self.isTrusted) = (entry, multiplexer, gateway, isTrusted)
-        isLocal = multiplexer.link.map { Socket.peer(of: $0.transport.file)?.isLoopback == true } ?? true
+        self.isLocal = isLocal
         (heardAt, trustedAt) = (gateway.now, gateway.now)
         multiplexer.send(.pong)
     }
@@ -61,8 +67,8 @@ final class IncomingLink {
 
     func close() {
         guard !exchange(&isClosed, with: true) else { return }
-        if let file = multiplexer.link?.transport.file { gateway.host.unwatch(file) }
-        for remote in exchange(&remoteSessions, with: [:]).values { remote.detach().map(gateway.host.close) }
+        if let link = multiplexer.link { gateway.host.unwatch(link) }
+        for remote in exchange(&remoteSessions, with: [:]).valuesByKey { remote.detach().map(gateway.host.close) }
         multiplexer.close()
     }
 

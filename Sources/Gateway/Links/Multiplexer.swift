@@ -21,7 +21,7 @@ final class Multiplexer {
     private static let fullByteCount = 256 << 10
 
     /// Nil if the other end is on this worker.
-    let link: Link?
+    let link: (any LinkConnection)?
 
     /// Whether the socket may have more bytes.
     private var isReadable = false
@@ -31,7 +31,7 @@ final class Multiplexer {
     private let input: ReplyBuffer?
     private var queue: [any StreamEnd] = []
 
-    init(_ link: Link) { (self.link, output, input) = (link, link.output, nil) }
+    init(_ link: any LinkConnection) { (self.link, output, input) = (link, link.output, nil) }
 
     private init(output: ReplyBuffer, input: ReplyBuffer) { (link, self.output, self.input) = (nil, output, input) }
 

@@ -100,7 +100,7 @@ final class OutgoingLink {
         address = SocketAddress(host: member.host, port: member.busPort)
         do throws(SystemError) {
             let (link, greeting) = try gateway.host.openLink(to: member, token: token)
-            link.queue(greeting.firstBytes)
+            greeting.firstBytes.withBytes(link.output.append)
             (state, self.greeting) = (.opening(Multiplexer(link), since: gateway.now), greeting)
         } catch {
             close(because: error.reason)
@@ -108,13 +108,13 @@ final class OutgoingLink {
     }
 
     func close(because reason: String) {
-        if let file = multiplexer?.link?.transport.file { gateway.host.unwatch(file) }
+        if let link = multiplexer?.link { gateway.host.unwatch(link) }
         multiplexer?.close()
         (hasFailed, failure, failureCount) = (retiringTickCount == 0, reason, failureCount + 1)
         state = .closed(until: gateway.now + min(500, 5 << min(failureCount, 7)))
         (isGreeted, refusalCount) = (false, 0)
         (greeting, pingedAt, isSilent, retiringTickCount) = (nil, nil, false, 0)
-        for stream in exchange(&streams, with: [:]).values { stream.didEnd(.lost(reason: problem)) }
+        for stream in exchange(&streams, with: [:]).valuesByKey { stream.didEnd(.lost(reason: problem)) }
     }
 
     // MARK: Events
@@ -138,7 +138,7 @@ final class OutgoingLink {
             if !link.unread.isEmpty { isGreeted = true }
             guard let answer = greeting.answer(to: link.unread.array) else { return refuse() }
             link.take(byteCount: link.unread.count)
-            link.queue(answer)
+            answer.withBytes(link.output.append)
         } else {
             var ending: String?
             do { try multiplexer.receive { handle($0, ending: &ending) } } catch {
@@ -217,7 +217,7 @@ final class OutgoingLink {
             return close(because: "it does not answer")
         }
         let wasSilent = exchange(&isSilent, with: true)
-        for stream in streams.values where stream.owesWork || !wasSilent { stream.alertClient() }
+        for stream in streams.valuesByKey where stream.owesWork || !wasSilent { stream.alertClient() }
     }
 }
 

@@ -36,11 +36,6 @@ package final class RemoteSession: StreamEnd {
         (self.number, self.link, self.host, isOfLocalNode) = (number, link, host, link.isLocal)
     }
 
-    /// For a session without a link.
-    package static func router(for session: Session, on executor: Executor) -> any SessionRouter {
-        RemoteRouter(session, on: executor)
-    }
-
     // MARK: For the worker
 
     /// Like `recv`.

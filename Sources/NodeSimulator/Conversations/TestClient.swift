@@ -59,7 +59,7 @@ public final class TestClient {
     /// Disconnects the client.
     public func leave() { node.executors[session.worker].abandon(session) }
 
-    private static func shown(_ replies: [UInt8]) -> String {
+    static func shown(_ replies: [UInt8]) -> String {
         replies.withBytes { $0.text }.split(separator: "\r\n", omittingEmptySubsequences: false).dropLast()
             .joined(separator: " ")
     }

@@ -39,7 +39,7 @@ enum SlotState: CaseIterable {
     }()
 
     /// Returns the slot map of a node that has run for some seconds with this nodes.conf.
-    private static func map(of text: String) -> SlotMap {
+    static func map(of text: String) -> SlotMap {
         guard let saved = try? NodesConfiguration(parsing: Array(text.utf8), busUsesTLS: false) else {
             preconditionFailure("the text is not a valid nodes.conf")
         }

@@ -4,7 +4,6 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusGateway
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusTransactions
@@ -57,14 +56,12 @@ final class DataNode {
 
     private static let table = TestNode.table(adding: SessionCommands.all)
 
-    private let engine = TestNode(table, workers: 1, cluster: true, seed: 1)
+    let engine = TestNode(table, workers: 1, cluster: true, seed: 1)
     private let recorder = Recorder()
     private let keys: [ListKey]
     private var client: TestClient
     /// The keys whose import has begun in the log, and has not ended.
     private var imports: [ListKey] = []
-
-    private var knownTopology: Topology?
 
     /// - Parameter log: the changes that the process finds on its disk, or copies from its primary.
     init(keys: [ListKey], history: UInt64, log: [Change] = []) {
@@ -139,27 +136,7 @@ final class DataNode {
 
     // MARK: Transactions
 
-    var executor: Executor { engine.executors[0] }
     var transactions: TransactionTable { engine.core.transactions }
-
-    var topology: Topology {
-        let map = engine.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet())
-        let topology = knownTopology.flatMap { $0.map === map ? $0 : nil } ?? Topology(map)
-        knownTopology = topology
-        return topology
-    }
-
-    func makeRemoteSession() -> TestClient {
-        let remote = engine.client()
-        remote.session.router = RemoteSession.router(for: remote.session, on: executor)
-        return remote
-    }
-
-    static func parse(_ line: String) -> (command: Command, words: OwnedArguments) {
-        let words = OwnedArguments(line.split(separator: " ").map { Array($0.utf8) })
-        guard let command = table.command(for: words.arguments) else { preconditionFailure("unknown: \(line)") }
-        return (command, words)
-    }
 
     // MARK: Replication
 

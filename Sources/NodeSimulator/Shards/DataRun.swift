@@ -68,7 +68,7 @@ public struct DataRun {
         shards = [[0] + replicas.prefix(replicaCount), [1] + replicas.suffix(replicaCount), Array(2..<primaryCount)]
         (self.size, self.episode) = (size, episode)
         if transactions != .none {
-            data.transactions = SimulatedTransactions(skipsLocks: transactions == .withoutLocks)
+            data.transactions = SimulatedTransactions(in: data, skipsLocks: transactions == .withoutLocks)
         }
     }
 

@@ -1,7 +1,6 @@
 // Clients that append one number to the lists of several shards at once, or read several lists at once.
 //
-// The coordinator, the recovery, the transaction table and the steps are the server's. The numbers are negative, unlike
-// those of single writes.
+// They use the server's own gateway. The numbers are negative, unlike those of single writes.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -12,8 +11,8 @@ internal import ApusTransactions
 
 final class SimulatedTransactions {
     private struct Client {
-        let coordinator: TransactionCoordinator
-        let transport: SimulatedTransport
+        let connection: SimulatedClient
+        let entry: Int
         let keys: [ListKey]
         /// Nil for a read.
         let number: Int?
@@ -29,19 +28,18 @@ final class SimulatedTransactions {
 
     /// Whether clients begin new transactions.
     var isBusy = false
-    var streams: [SimulatedStream] = []
     /// The transactions whose clients have got their replies.
     private(set) var doneCount = 0
     private var clients: [Client] = []
-    private var recoveries: [(id: TransactionID, recovery: Recovery, transport: SimulatedTransport)] = []
     private var appends: [Int: Append] = [:]
     private var findings: [String] = []
-    /// All entry nodes share it, so they also meet terms that are out of date.
-    private let context = CoordinatorContext(origin: 0)
-    private var nextTick: Moment?
+    private let gateways: DataGateways
     private let skipsLocks: Bool
 
-    init(skipsLocks: Bool) { self.skipsLocks = skipsLocks }
+    init(in cluster: DataCluster, skipsLocks: Bool) {
+        gateways = DataGateways(cluster)
+        self.skipsLocks = skipsLocks
+    }
 
     /// Whether no client waits, and no node has a record.
     func isQuiet(in cluster: DataCluster) -> Bool {
@@ -49,38 +47,31 @@ final class SimulatedTransactions {
     }
 
     func step(in cluster: DataCluster, awake: [Int]) {
+        gateways.followProcesses()
         if isBusy, clients.count < Self.clientCount, let entry = awake.randomElement(using: &cluster.random) {
             if skipsLocks { for number in awake { cluster[number].transactions.skipLocks(true) } }
             begin(on: entry, in: cluster)
         }
-        if cluster.simulation.now >= nextTick ?? cluster.simulation.now { tick(awake, in: cluster) }
-        for _ in 0..<Int.random(in: 1...4, using: &cluster.random) {
-            clients.removeAll { hasEnded($0, awake: awake, in: cluster) }
-            recoveries.removeAll { _, recovery, transport in
-                guard !transport.isAlive || awake.contains(transport.entry) && recovery.advance(transport) != nil else {
-                    return false
-                }
-                transport.end()
-                return true
+        guard !isIdle(cluster) else { return }
+        for _ in 0..<Int.random(in: 1...4, using: &cluster.random) { gateways.turn(awake) }
+        clients.removeAll { client in
+            guard !client.connection.isWaiting else { return false }
+            if !client.connection.isClosed {
+                client.connection.receive().withBytes { note($0, of: client, at: cluster.simulation.now) }
             }
-            streams.removeAll { !$0.advance(in: cluster) }
+            gateways.workers[client.entry]?.close(client.connection.session)
+            return true
         }
     }
 
-    private func tick(_ awake: [Int], in cluster: DataCluster) {
-        nextTick = cluster.simulation.now + .milliseconds(100)
-        for number in awake {
-            for transaction in cluster[number].executor.tendTransactions()
-            where !recoveries.contains(where: { $0.id == transaction.id && $0.transport.entry == number }) {
-                let transport = SimulatedTransport(on: number, in: cluster)
-                recoveries.append((transaction.id, Recovery(transaction, at: transport.now), transport))
-            }
-        }
+    private func isIdle(_ cluster: DataCluster) -> Bool {
+        clients.isEmpty && !cluster.processes.contains { $0.data.transactions.isActive }
     }
 
     // MARK: Clients
 
     private func begin(on entry: Int, in cluster: DataCluster) {
+        guard let connection = gateways.workers[entry]?.connect() else { return }
         let keys = Array(
             cluster.keys.shuffled(using: &cluster.random).prefix(.random(in: 2...3, using: &cluster.random))
         )
@@ -101,41 +92,30 @@ final class SimulatedTransactions {
             lines = keys.map { "RPUSH \($0.name) \(number)" }
             lines.replaceSubrange(1...1, with: ways.randomElement(using: &cluster.random) ?? [])
         }
-        let transport = SimulatedTransport(on: entry, in: cluster)
-        let request = TransactionRequest(lines.map(DataNode.parse), in: 0, of: 1)
-        let coordinator = TransactionCoordinator(request, context, at: transport.now)
-        clients.append(Client(coordinator: coordinator, transport: transport, keys: keys, number: number))
+        connection.send(["MULTI"] + lines + ["EXEC"])
+        clients.append(Client(connection: connection, entry: entry, keys: keys, number: number))
     }
 
-    private func hasEnded(_ client: Client, awake: [Int], in cluster: DataCluster) -> Bool {
-        if client.transport.isAlive {
-            let output = ReplyBuffer(capacity: 256)
-            output.array(client.keys.count)
-            guard awake.contains(client.transport.entry),
-                let outcome = client.coordinator.advance(client.transport, output)
-            else {
-                return false
-            }
-            note(outcome, of: client, output.unsent, at: cluster.simulation.now)
-        }
-        client.transport.end()
-        return true
-    }
-
-    private func note(_ outcome: TransactionOutcome, of client: Client, _ replies: Bytes, at now: Moment) {
+    /// Reads the reply of EXEC as docs/gateway.md tells a client to.
+    private func note(_ replies: Bytes, of client: Client, at now: Moment) {
+        var scanner = ReplyScanner()
+        var reply = replies
+        while let range = try? scanner.next(in: replies) { reply = replies[range] }
         var isCommitted: Bool?
-        switch outcome {
-        case .done:
+        if !reply.isError {
             (isCommitted, doneCount) = (true, doneCount + 1)
-            guard client.number == nil else { break }
-            let lists = replies.elements.map { $0.elements.compactMap { Int($0.string.text) } }
+            let lists = (client.number == nil ? reply.elements : []).map {
+                $0.elements.compactMap { Int($0.string.text) }
+            }
             findings += contradictions(in: Array(zip(client.keys, lists))).prefix(1).map {
                 "\(now): a read shows that \($0)"
             }
-        case .repliesLost: isCommitted = true
-        case .unknown: break
-        case .timeout, .unreachable: isCommitted = false
-        case .brokenWatch, .refused, .unsupported: findings.append("\(now): a transaction has ended with \(outcome)")
+        } else if reply.begins(with: "-ERR The transaction is committed") {
+            isCommitted = true
+        } else if reply.begins(with: "-CLUSTERDOWN The command has not run") {
+            isCommitted = false
+        } else if !reply.begins(with: "-ERR The outcome of the write is unknown") {
+            findings.append("\(now): a transaction has ended with \(reply.headLine.text)")
         }
         if let number = client.number { appends[number]?.isCommitted = isCommitted }
     }

@@ -6,7 +6,7 @@ internal import ApusConfiguration
 package import ApusEngine
 package import ApusGateway
 internal import ApusKeyspace
-package import ApusLink
+internal import ApusLink
 package import ApusProtocol
 package import ApusSystem
 internal import ApusTransactions
@@ -16,7 +16,7 @@ extension Worker {
     /// Creates the gateway at its first use, so that it costs nothing on other nodes.
     func needGateway() -> Gateway {
         if let gateway { return gateway }
-        let gateway = Gateway(executor, host: self)
+        let gateway = Gateway(executor, host: self, seed: .random(in: 0 ... .max))
         gateway.settings = configuration.gateway
         self.gateway = gateway
         return gateway
@@ -38,24 +38,10 @@ extension Worker {
     func run(_ client: Client, _ input: Bytes, through forwarder: Forwarder) -> (
         consumed: Int, interruption: Interruption?
     ) {
-        // With a write quorum, the executor must not run a command on its fast path, where it does not ask the router.
-        let needsQuorum = replyGate.isOn && configuration.replicaWriteQuorum > 0
-        if !executor.isStalled, needsQuorum || forwarder.expectsForwarding,
-            let count = forwarder.take(input, isAdmitted: false)
-        {
-            executor.forgetLastRun()
-            return (count, .suspended)
-        }
-        let (consumed, interruption) =
-            executor.isStalled ? executor.runWhileStalled(client, input) : executor.run(client, input)
-        if executor.hasRecordedInRun { forwarder.noteOwnWrite() }
+        let result = forwarder.run(input)
         // With pending output, the replies of the run take the way through `flush`, which holds them back.
         if forwarder.holdsOutput, !executor.reply.isEmpty { client.queueOutput() }
-        guard case .elsewhere = interruption else { return (consumed, interruption) }
-        guard let count = forwarder.take(input[consumed..<input.count], isAdmitted: true) else {
-            return (input.count, .closes)
-        }
-        return (consumed + count, .suspended)
+        return result
     }
 
     /// Takes over a link that an entry node has opened on the port of the bus.
@@ -63,8 +49,9 @@ extension Worker {
     /// - Parameter secrets: those that the entry node has proved.
     func adoptGatewayLink(_ transport: Transport, from entry: NodeID, secrets: [[UInt8]]) {
         let link = Link(transport)
-        if Socket.peer(of: transport.file)?.isLoopback == true { Socket.expectNoCongestion(transport.file) }
-        let token = needGateway().accept(link, from: entry) { [node] in
+        let isLocal = Socket.peer(of: transport.file)?.isLoopback == true
+        if isLocal { Socket.expectNoCongestion(transport.file) }
+        let token = needGateway().accept(link, from: entry, isLocal: isLocal) { [node] in
             node.busSecrets.withLock { $0.standing(of: secrets) != .invalid }
         }
         if !poller.watch(transport.file, token: token) { link.close() }
@@ -104,7 +91,7 @@ extension Worker {
 
 extension Worker: GatewayHost {
     package func openLink(to member: SlotMap.Member, token: Poller.Token) throws(SystemError) -> (
-        Link, any LinkGreeting
+        any LinkConnection, any LinkGreeting
     ) {
         guard let own = core.conditions.current.slotMap?.ownID, !member.host.isEmpty, member.busPort != 0 else {
             throw SystemError("its address is unknown", code: 0)
@@ -118,7 +105,9 @@ extension Worker: GatewayHost {
         )
     }
 
-    package func unwatch(_ file: Int32) { poller.unwatch(file) }
+    package func unwatch(_ connection: any LinkConnection) {
+        if let link = connection as? Link { poller.unwatch(link.transport.file) }
+    }
 
     package func profile(of session: Session) -> ClientProfile {
         let client = Client.of(session)
