@@ -57,8 +57,8 @@ package final class BlockingLink {
     package func requireNode(_ id: NodeID) throws(LinkError) {
         let verdict = try ask(["REPLCONF", "expected-node-id", id])
         // Without a password, the next command fails too, and its error is the clearer one.
-        guard verdict != "+OK", !verdict.hasPrefix("-NOAUTH") else { return }
-        guard !verdict.hasPrefix("-WRONGNODE") else { throw .otherNode(expected: id) }
+        guard verdict != "+OK", ErrorKind(verdict) != .noPassword else { return }
+        guard ErrorKind(verdict) != .wrongNode else { throw .otherNode(expected: id) }
 
         // Redis and Valkey do not know the option.
         let reply = try ask(["CLUSTER", "MYID"])

@@ -26,9 +26,7 @@ package struct Redirection: Equatable, Sendable {
 
     /// Whether an error says that the request has not run, and may succeed later or on another node.
     package static func allowsRetry(after error: String) -> Bool {
-        ["MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "READONLY", "NOREPLICAS"].contains(
-            where: error.hasPrefix
-        )
+        [.moved, .ask, .tryAgain, .clusterDown, .loading, .readOnly, .tooFewReplicas].contains(ErrorKind(error))
     }
 }
 

@@ -1,5 +1,7 @@
 // A reply of a server as a value, for code that acts as a client.
 
+package import ApusProtocol
+
 /// A reply in RESP2 or RESP3.
 package enum Reply: Equatable, Sendable {
     case null
@@ -23,6 +25,7 @@ package enum Reply: Equatable, Sendable {
     package var integer: Int? { if case .integer(let number) = self { number } else { Int(text) } }
 
     package var error: String? { if case .error(let text) = self { text } else { nil } }
+    package var errorKind: ErrorKind? { error.flatMap { ErrorKind($0) } }
 
     /// The elements of an array or a map; none for other replies.
     package var elements: [Reply] {

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusLink
+internal import ApusProtocol
 
 struct AtomicMover {
     /// Valkey 9 and Redis 8.4 have different commands and protocols.
@@ -49,7 +50,7 @@ struct AtomicMover {
         var reply = Reply.null
         _ = try poll(forSeconds: 5) {
             reply = try connection.pipeline([request])[0]
-            return reply.error?.hasPrefix("NOPERM") ?? true
+            return reply.error == nil || reply.errorKind == .noPermission
         }
         _ = try connection.checked(reply, of: request)
 

@@ -59,7 +59,7 @@ struct SlotMover {
         func libraries(of node: Survey.Node) throws -> [String: [UInt8]] {
             let connection = try cluster.connection(to: node)
             let reply = try connection.pipeline([RemoteLibraries.request])[0]
-            guard reply.error?.hasPrefix("ERR unknown command") != true else { return [:] }
+            guard reply.errorKind != .unknownCommand else { return [:] }
             return RemoteLibraries.sources(in: try connection.checked(reply, of: RemoteLibraries.request))
         }
         do {

@@ -109,7 +109,7 @@ struct StepRunner {
         for other in survey.witnesses where other.id != id {
             // Only Apus has this form, which also reaches the members that are down when they return.
             _ = try cluster.connection(to: other).attempt("CLUSTER", "FORGET", id, "EVERYWHERE")
-            try insist(on: ["CLUSTER", "FORGET", id], at: other) { $0.hasPrefix("ERR Unknown node") }
+            try insist(on: ["CLUSTER", "FORGET", id], at: other) { ErrorKind($0) == .unknownNode }
         }
         if node.isUp { try reset(node, "HARD") }
     }
@@ -138,7 +138,7 @@ struct StepRunner {
         _ = try poll(forSeconds: 15) {
             reply = try connection.pipeline([request])[0]
             if reply.error.map(isHarmless) == true { reply = .null }
-            return reply.error?.hasPrefix("NOPERM") ?? true
+            return reply.error == nil || reply.errorKind == .noPermission
         }
         _ = try connection.checked(reply, of: request)
     }

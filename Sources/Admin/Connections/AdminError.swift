@@ -1,5 +1,7 @@
 // The failure of an administrative task.
 
+package import ApusProtocol
+
 /// One sentence for the operator: what has failed, where, and what to do if that is known.
 package struct AdminError: Error, CustomStringConvertible {
     package enum Cause: Sendable {
@@ -12,6 +14,12 @@ package struct AdminError: Error, CustomStringConvertible {
 
     package let description: String
     package let cause: Cause
+    /// The kind of the error with which a node has answered.
+    let refusal: ErrorKind?
 
-    package init(_ description: String, cause: Cause = .other) { (self.description, self.cause) = (description, cause) }
+    package init(_ description: String, cause: Cause = .other, refusal: ErrorKind? = nil) {
+        self.description = description
+        self.cause = cause
+        self.refusal = refusal
+    }
 }

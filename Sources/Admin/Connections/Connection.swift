@@ -95,7 +95,7 @@ package final class Connection: @unchecked Sendable {
         do {
             let replies = try withLink { try $0.pipeline(requests, byteLimit: replyByteLimit) }
             return zip(replies, requests).map { reply, request in
-                guard let error = reply.error, error.hasPrefix("ERR Protocol error"), let limits = request.sizeLimits
+                guard let error = reply.error, ErrorKind(error) == .protocolError, let limits = request.sizeLimits
                 else { return reply }
                 return .error("\(error). \(limits)")
             }
@@ -108,8 +108,8 @@ package final class Connection: @unchecked Sendable {
     /// Throws if `reply` is an error.
     func checked(_ reply: Reply, of request: Request) throws -> Reply {
         guard let error = reply.error else { return reply }
-        let cause: AdminError.Cause = ["NOPERM", "NOAUTH"].contains(where: error.hasPrefix) ? .access : .other
-        throw AdminError("\(address) refuses \(request.title): \(error)", cause: cause)
+        let cause: AdminError.Cause = [.noPermission, .noPassword].contains(reply.errorKind) ? .access : .other
+        throw AdminError("\(address) refuses \(request.title): \(error)", cause: cause, refusal: reply.errorKind)
     }
 
     /// Selects a database, unless it is selected.
@@ -175,8 +175,8 @@ package final class Connection: @unchecked Sendable {
         }
         hasLoggedIn = needsLogin && reply.error == nil
         guard let error = reply.error else { return }
-        if error.hasPrefix("NOAUTH") { throw AdminError("\(address) needs a password.", cause: .access) }
-        if error.hasPrefix("WRONGPASS") {
+        if ErrorKind(error) == .noPassword { throw AdminError("\(address) needs a password.", cause: .access) }
+        if ErrorKind(error) == .wrongPassword {
             let doubt = access.password.flatMap(SavedText.likelyMistake(inSecret:)).map { " The password \($0)." }
             throw AdminError(
                 "\(address) refuses the password of the user \(access.user ?? "default").\(doubt ?? "")",
@@ -184,7 +184,13 @@ package final class Connection: @unchecked Sendable {
             )
         }
         // A password that the node does not need is harmless, and old servers lack HELLO.
-        guard access.requiresLogin || error.hasPrefix("DENIED") || error.hasPrefix("ERR max number") else { return }
-        throw AdminError("\(address) refuses the connection: \(error.prefix { $0 != "." }).", cause: .connection)
+        guard access.requiresLogin || ErrorKind(error) == .protectedMode || ErrorKind(error) == .tooManyClients else {
+            return
+        }
+        throw AdminError(
+            "\(address) refuses the connection: \(error.prefix { $0 != "." }).",
+            cause: .connection,
+            refusal: reply.errorKind
+        )
     }
 }

@@ -69,7 +69,7 @@ struct ChangeForwarder {
         case _ where (name.hasPrefix("FT.") || name.hasPrefix("_FT.")) && !name.hasPrefix("FT.SUG"):
             // Each primary repeats a change that the first has shared, and then finds it done.
             try writer.callAllPrimaries(request) { error in
-                ["Index already", "Unknown ", "Alias ", "Duplicate field"].contains(where: error.hasPrefix)
+                [.indexExists, .unknownIndex, .alias, .fieldExists].contains(ErrorKind(error))
             }
         case "FLUSHALL" where isWhole && extra.isEmpty, "FLUSHDB" where isWhole && extra.isEmpty:
             try writer.callAllPrimaries(request, in: database)
@@ -146,7 +146,7 @@ struct ChangeForwarder {
         case "FUNCTION LOAD": try writer.callAllPrimaries(["FUNCTION", "LOAD", "REPLACE", request.words.last ?? []])
         case "FUNCTION RESTORE" where request.words.count == 3:
             try writer.callAllPrimaries(Request(words: request.words + ["REPLACE".requestBytes]))
-        default: try writer.callAllPrimaries(request) { $0.hasPrefix("ERR Library") }
+        default: try writer.callAllPrimaries(request) { ErrorKind($0) == .library }
         }
     }
 

@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusCoordination
 internal import ApusFeatures
 internal import ApusLink
+internal import ApusProtocol
 internal import ApusSystem
 
 struct Comparison: SnapshotConsumer {
@@ -100,7 +101,7 @@ struct Comparison: SnapshotConsumer {
         let replies = try cluster.read(keys.map(\.key)) { [["DUMP", $0], ["PEXPIRETIME", $0]] }
         let time = Clock.unixMilliseconds() + Self.clockToleranceMilliseconds
         // A user may lack the right to read a key that it may write.
-        let readable = zip(keys, replies).filter { $1[0].error?.hasPrefix("NOPERM") != true }
+        let readable = zip(keys, replies).filter { $1[0].errorKind != .noPermission }
         let differing = readable.filter { stored, replies in
             guard stored.expiry ?? .max > time else { return false }
             guard let payload = replies[0].bytes else { return inspector.digest(of: stored.payload, at: time) != "" }

@@ -52,7 +52,7 @@ struct ImportSource: Sendable {
     /// Whether the source may have values of types that only a module knows.
     func mayHaveModules() throws -> Bool {
         let reply = try remote.connection(to: shards[0].address).attempt("MODULE", "LIST")
-        return reply.error?.hasPrefix("NOPERM") == true || !reply.elements.isEmpty
+        return reply.errorKind == .noPermission || !reply.elements.isEmpty
     }
 
     /// Returns a sentence if the user lacks a right that following the changes may need.
@@ -63,7 +63,7 @@ struct ImportSource: Sendable {
         ]
         for shard in shards {
             for (request, reply) in zip(requests, try remote.connection(to: shard.address).pipeline(requests)) {
-                guard let error = reply.error, error.hasPrefix("NOPERM") else { continue }
+                guard let error = reply.error, ErrorKind(error) == .noPermission else { continue }
                 return "\(shard.address) refuses \(request.title), which is needed to follow changes: \(error)."
             }
         }

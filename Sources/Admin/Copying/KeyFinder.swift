@@ -23,7 +23,7 @@ struct KeyFinder {
             let connection = try server.connection(to: server.entry)
             let reply = try connection.pipeline([request])[0]
             // Another error means that the command has no keys.
-            if reply.error?.hasPrefix("NOPERM") == true { _ = try connection.checked(reply, of: request) }
+            if reply.errorKind == .noPermission { _ = try connection.checked(reply, of: request) }
             return reply.elements.compactMap(\.bytes)
         }
         guard let first = facts[3].integer, let last = facts[4].integer, let step = facts[5].integer, first > 0,

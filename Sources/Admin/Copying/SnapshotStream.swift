@@ -22,7 +22,7 @@ struct SnapshotStream {
         if purpose != .following { options.append(["REPLCONF", "rdb-only", 1]) }
         let refusal = try connection.pipeline(options)[0].error
         // Other errors come from a server that is too old for an option.
-        if purpose == .following, let refusal, refusal.hasPrefix("NOPERM") {
+        if purpose == .following, let refusal, ErrorKind(refusal) == .noPermission {
             throw AdminError("\(connection.address) refuses REPLCONF: \(refusal)", cause: .access)
         }
         connection.timeoutMilliseconds = Self.patienceSeconds * 1000

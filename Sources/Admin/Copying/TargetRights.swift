@@ -2,6 +2,7 @@
 // so the writes here have arguments with which they fail.
 
 internal import ApusLink
+internal import ApusProtocol
 
 struct TargetRights: Sendable {
     /// Whether the user may read the keys back.
@@ -53,6 +54,6 @@ struct TargetRights: Sendable {
         let connection = try Connection(to: owner, access)
         // A command that is only queued does not wait for a pause or a write quorum.
         _ = try connection.attempt("MULTI")
-        return try connection.pipeline(requests).map { $0.error?.hasPrefix("NOPERM") == true ? $0.error : nil }
+        return try connection.pipeline(requests).map { $0.errorKind == .noPermission ? $0.error : nil }
     }
 }

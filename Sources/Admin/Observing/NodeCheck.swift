@@ -124,11 +124,12 @@ struct NodeCheck {
 extension Survey.Node {
     /// Why a node that runs has refused the survey; nil if it has answered, or is silent.
     var refusal: FindingKind? {
-        guard let text = failure?.description else { return nil }
-        let signs: [(String, FindingKind)] = [
-            (": BUSY ", .slowScript), (": LOADING ", .loading), (": ERR max number of clients", .tooManyClients),
-            (": MASTERDOWN ", .staleReplica),
-        ]
-        return signs.first { text.contains($0.0) }?.1
+        switch failure?.refusal {
+        case .slowScript: .slowScript
+        case .loading: .loading
+        case .tooManyClients: .tooManyClients
+        case .staleReplica: .staleReplica
+        default: nil
+        }
     }
 }

@@ -80,7 +80,7 @@ package struct SlotWeights {
         let requests: [Request] = samples.joined().map { ["MEMORY", "USAGE", $0.bytes ?? []] }
         var sizes = try connection.pipeline(requests)[...]
         // A key may have moved meanwhile, so only missing rights are an error.
-        if let refusal = sizes.first(where: { $0.error?.hasPrefix("NOPERM") == true }) {
+        if let refusal = sizes.first(where: { $0.errorKind == .noPermission }) {
             _ = try connection.checked(refusal, of: requests[0])
         }
         return zip(counts, samples).map { count, keys in

@@ -9,7 +9,7 @@ extension ReplyMerge {
     public func write(_ replies: [Bytes], to output: ReplyBuffer) {
         guard self != .anySuccess else {
             // Most nodes have nothing to do, so their error says the least.
-            let reply = replies.first { !$0.isError } ?? replies.first { !$0.begins(with: "-NOTBUSY") }
+            let reply = replies.first { !$0.isError } ?? replies.first { $0.errorKind != .noSlowScript }
             return output.append(reply ?? replies[0])
         }
         if let error = replies.first(where: \.isError), self != .own { return output.append(error) }

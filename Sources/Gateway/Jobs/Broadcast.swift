@@ -202,7 +202,7 @@ final class Broadcast: GatewayJob {
         // The time for which WAIT has blocked is no wait for a primary.
         if blocks, !event.isRedirect { attempt.retries = Retries(at: gateway.now) }
         switch event {
-        case .reply(let range) where blocks && stream.received[range].begins(with: "-" + Executor.roleChangeText):
+        case .reply(let range) where blocks && stream.received[range].errorKind == .roleChange:
             attempt.retries.note("its primary has changed", gateway)
         case .reply(let range): attempt.outcome = .answered(stream.received[range].array)
         case .notice(.redirect(let redirect)): attempt.retries.note(redirect, followsHint: false, gateway)

@@ -5,6 +5,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -26,8 +27,10 @@ extension Worker {
     /// Whether the late reply of a command only says that this node has lost the slot or cannot serve it, or answers an
     /// administrator on a node without slots, as after CLUSTER RESET.
     func showsNoData(_ reply: ReplyBuffer, to client: Client) -> Bool {
-        let start = reply.unsent[0..<min(reply.unsent.count, 16)].text
-        if start.hasPrefix("-MOVED ") || start.hasPrefix("-CLUSTERDOWN ") || start == "@R\r\n" { return true }
+        if [.moved, .clusterDown].contains(reply.unsent.errorKind) { return true }
+        if reply.count == RemoteSession.readyNotice.count, reply.unsent.array == RemoteSession.readyNotice {
+            return true
+        }
         return client.lastCommand?.flags.contains(.admin) == true && core.conditions.current.slotMap?.hasSlots == false
     }
 

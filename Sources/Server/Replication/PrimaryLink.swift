@@ -194,7 +194,7 @@ final class PrimaryLink: Sendable {
 
     private func introduce(on connection: BlockingLink, _ configuration: Configuration) throws(LinkError) {
         let greeting = try connection.ask(["PING"])
-        guard greeting == "+PONG" || greeting.hasPrefix("-NOAUTH") || greeting.hasPrefix("-NOPERM") else {
+        guard greeting == "+PONG" || ErrorKind(greeting) == .noPassword || ErrorKind(greeting) == .noPermission else {
             throw .refused(greeting)
         }
         if let authentication = configuration.authentication {
