@@ -77,6 +77,7 @@ package final class Forwarder {
 
     /// Suspends the client until `job` is done. It begins after the earlier replies were sent.
     func begin(_ job: any GatewayJob, commandCount: Int, byteCount: Int) {
+        assert(self.job == nil, "a client has one job at a time")
         (self.job, start, requestByteCount) = (
             job, (gateway.executor.host.monotonicNanoseconds, commandCount), byteCount
         )
@@ -119,6 +120,7 @@ package final class Forwarder {
             return gateway.host.closeForOutput(session)
         }
         let reply = gateway.reply
+        assert(reply.isEmpty, "a job that waits has written nothing")
         reply.version = session.version
         guard job.advance(self, reply) else { return }
         if !isBlocked {
@@ -135,6 +137,7 @@ package final class Forwarder {
         job.take()?.end(self)
         cancelTimer()
         gateway.heldByteCount -= requestByteCount + replyByteCount
+        assert(gateway.heldByteCount >= 0)
         (requestByteCount, replyByteCount, isBlocked) = (0, 0, false)
     }
 

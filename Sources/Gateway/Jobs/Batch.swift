@@ -58,7 +58,10 @@ final class Batch: GatewayJob {
     private var inFlight = InFlight()
     private var merger = ReplyMerger()
 
-    func begin(with topology: Topology, at now: Int64) { (self.topology, progressTime) = (topology, now) }
+    func begin(with topology: Topology, at now: Int64) {
+        assert(lanes.isEmpty && plan.parts.isEmpty && inFlight.isEmpty)
+        (self.topology, progressTime) = (topology, now)
+    }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         guard exchangeParts(client) else { return false }
@@ -115,6 +118,7 @@ final class Batch: GatewayJob {
     }
 
     private func sendAlone(_ client: Forwarder) {
+        assert(inFlight.isEmpty, "after a failure, one part is sent at a time")
         while let index = plan.parts[nextPart...].firstIndex(where: \.isUnsent) {
             nextPart = index
             guard requiredStream == nil else { return giveUp(nil) }
@@ -177,6 +181,7 @@ final class Batch: GatewayJob {
     @inline(__always)
     private func send(on lane: Int, _ options: RemoteOptions, _ client: Forwarder) {
         let (stream, part) = (lanes[lane].stream, plan.parts[nextPart])
+        assert(part.isUnsent, "a part is on its way only once")
         if lanes[lane].first < 0 {
             stream.prepare(options)
             for source in scripts { stream.send(.script, source) }
@@ -283,6 +288,7 @@ final class Batch: GatewayJob {
     }
 
     func writeReplies(to output: ReplyBuffer, _ gateway: Gateway) {
+        assert(inFlight.isEmpty)
         var index = 0
         while index < plan.parts.count {
             let (part, start) = (plan.parts[index], index)

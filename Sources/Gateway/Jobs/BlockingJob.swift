@@ -83,6 +83,7 @@ final class BlockingJob: GatewayJob {
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        assert(groups.count { $0.state == .trying } <= 1, "at most one pop is on its way")
         if case .runs(let job) = move { collect(from: job, client) }
         // The group that is being tried comes first. Its outcome decides whether the others matter.
         if let index = groups.firstIndex(where: { $0.state == .trying }) { collect(from: index, client) }

@@ -34,7 +34,10 @@ struct InFlight {
         for index in part.keys { noteRead(plan.keys[index].slot) }
     }
 
-    mutating func removeOne() { count -= 1 }
+    mutating func removeOne() {
+        assert(count > 0)
+        count -= 1
+    }
 
     private func isRead(_ slot: Int) -> Bool { readSlots[slot >> 6 & 15] >> UInt64(slot & 63) & 1 != 0 }
 

@@ -112,6 +112,7 @@ final class LinkStream: StreamEnd {
 
     /// Moves the only reply to the empty buffer `reply` without a copy.
     func moveReply(to reply: ReplyBuffer) {
+        assert(reply.isEmpty)
         let version = reply.version
         reply.exchange(with: input)
         (reply.version, scanner) = (version, ReplyScanner())

@@ -73,6 +73,7 @@ final class Multiplexer {
     private func serveQueue() {
         var servedCount = 0
         for end in queue where !isFull {
+            assert(end.waitsForRoom)
             servedCount += 1
             end.waitsForRoom = false
             end.linkHasRoom()

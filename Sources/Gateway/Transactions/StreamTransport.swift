@@ -50,6 +50,7 @@ final class StreamTransport: TransactionTransport {
     func send(_ step: Step, to node: NodeID) {
         guard let stream = stream(to: node), stream.isOpen else { return }
         if step.isAnswered {
+            assert(!stream.owesWork, "a node owes one answer at a time")
             stream.prepare()
             stream.owesWork = true
         }

@@ -60,6 +60,7 @@ struct Attempt {
     }
 
     private mutating func prepare(_ index: Int, _ transport: some TransactionTransport) {
+        assert(!asked.contains(index), "a second prepare could run a part twice")
         let part = layout.parts[index]
         if let obstacle = transport.obstacle(to: part.node) {
             return abort(.later(obstacle.reason, isError: false), of: index, transport)
@@ -95,6 +96,7 @@ struct Attempt {
     }
 
     private mutating func decide(_ transport: some TransactionTransport) {
+        assert(unasked.isEmpty && votes.count == asked.count, "only the votes of all allow a decision")
         let (home, byteCount) = (layout.parts[0], votes.reduce(0) { $0 + $1.vote.byteCount })
         if byteCount > copyByteLimit, let largest = votes.max(by: { $0.vote.byteCount < $1.vote.byteCount }) {
             return abort(.tooLarge, of: largest.part, transport)

@@ -50,6 +50,7 @@ struct CommitPhase {
 
     private mutating func ask(_ index: Int, _ transport: some TransactionTransport) {
         let progress = participants[index]
+        assert(!progress.isDone && progress.asked == nil)
         guard transport.now >= progress.nextTime else { return transport.wake(at: progress.nextTime) }
         guard let node = progress.hint?.node ?? transport.topology.owner(of: progress.writeSet.participant.slot) else {
             return pause(index, because: "no node serves slot \(progress.writeSet.participant.slot)", transport)

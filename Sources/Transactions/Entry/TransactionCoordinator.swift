@@ -196,6 +196,7 @@ public final class TransactionCoordinator {
         let isDone = committing?.advance(transport) == true
         guard let committing, let layout = attempt?.layout else { preconditionFailure("there is no decision") }
         guard isDone else { return endIfStuck(committing, database: layout.database, transport) }
+        assert(!committing.awaitsAnswer, "the home keeps its decision until all have committed")
         let home = layout.parts[0].node
         if writes, layout.parts.count > 1 {
             transport.send(.forget(committing.decision.id, isAnswered: false), to: home)

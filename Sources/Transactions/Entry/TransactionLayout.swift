@@ -99,6 +99,7 @@ struct TransactionLayout {
         for piece in own {
             parts[piece.part].subtransaction.commands.append(own.count == 1 ? whole : cut(piece, of: whole))
         }
+        assert(Set(own.map(\.part)).count == own.count, "a shard gets one piece of a command")
         pieces.append(own)
         try transferKeys(of: placed, whole, map)
     }

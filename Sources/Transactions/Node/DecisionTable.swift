@@ -58,6 +58,7 @@ struct DecisionTable {
 
     /// Makes sure that an attempt without a decision never gets one.
     mutating func abort(_ id: TransactionID) {
+        assert(decisions[id] == nil, "a decided attempt is never aborted")
         aborted.insert(id)
         if aborted.count > Self.abortLimit { (current, aborted) = (nil, []) }
     }

@@ -30,6 +30,7 @@ struct LockQueue {
 
     /// Returns whether the keys may be used or locked now. If not, a waiter that `waits` gets or keeps a place.
     mutating func admit(_ locks: LockSet, for waiter: SessionAddress, holds: Bool, waits: Bool, at now: Int64) -> Bool {
+        assert(waiters.count == queue.count, "a session waits in one place")
         var request = waiters.contains(waiter) ? queue.firstIndex { $0.waiter == waiter } : nil
         if let index = request, queue[index].locks != locks || queue[index].holds != holds || !waits {
             leave(waiter, at: now)

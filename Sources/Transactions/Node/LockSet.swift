@@ -74,6 +74,7 @@ struct LockCounts {
         func apply<Item>(to counts: inout [Item: Int], _ items: [Item]) {
             for item in items {
                 let count = counts[item, default: 0] + change
+                assert(count >= 0, "only a lock that is held can be released")
                 counts[item] = count > 0 ? count : nil
             }
             if counts.isEmpty, counts.capacity > 1024 { counts = [:] }

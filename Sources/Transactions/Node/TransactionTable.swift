@@ -56,6 +56,7 @@ public final class TransactionTable: Sendable {
         let (result, called) = state.withLock { state in
             let result = body(&state)
             if !state.isIdle { (state.idleTickCount, state.wasActive) = (0, true) }
+            assert(state.prepared.isEmpty || !state.isIdle, "a prepared transaction has its locks")
             let isActive = !state.isIdle || isActive && state.idleTickCount < Self.idleTickLimit
             if active.exchange(isActive, ordering: .releasing) != isActive { context.setActive(isActive) }
             return (result, state.lockQueue.takeCalled())
