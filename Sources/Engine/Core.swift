@@ -106,7 +106,8 @@ public final class Core: @unchecked Sendable {
         figures = FigureBoard(partitionCount: partitions.count)
         let hold = partitions.take(partitions.all, at: 0)
         for keyspace in hold.all {
-            (keyspace.readClock, keyspace.pinnedKeys) = (readClock, isClusterEnabled ? context.pinnedKeys : nil)
+            keyspace.readClock = readClock
+            keyspace.pinnedKeys = isClusterEnabled ? context.pinnedKeys : nil
         }
         for (observers, keyspace) in zip(observers, hold.all) { observers.listen(to: keyspace, of: self) }
     }

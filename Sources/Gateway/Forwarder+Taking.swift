@@ -62,7 +62,8 @@ extension Forwarder {
             else { break }
             request = next
         }
-        (session.lastCommand, expectsForwarding) = (request.command, true)
+        session.lastCommand = request.command
+        expectsForwarding = true
         begin(batch, commandCount: batch.plan.commandCount, byteCount: request.end)
         return request.end
     }
@@ -118,10 +119,14 @@ private struct RequestReader {
     private let requests: RequestBatch
     private let table: CommandTable
     private let limits: RequestLimits
-    private var (index, count, offset) = (0, 0, 0)
+    private var index = 0
+    private var count = 0
+    private var offset = 0
 
     init(_ input: Bytes, for session: Session, _ gateway: Gateway) {
-        (self.input, requests, table) = (input, gateway.requests, gateway.executor.table(of: session))
+        self.input = input
+        requests = gateway.requests
+        table = gateway.executor.table(of: session)
         limits = gateway.executor.requestLimits(of: session)
     }
 
@@ -131,12 +136,16 @@ private struct RequestReader {
             guard offset < input.count else { return nil }
             var partial = PartialRequest()
             _ = requests.fill(from: input, at: offset, limits: limits, partial: &partial)
-            (index, count) = (0, requests.count)
+            index = 0
+            count = requests.count
             guard count > 0 else { return nil }
         }
         let (arguments, end) = (requests[index], requests.endOffset(of: index))
         guard let command = table.command(for: arguments) else { return nil }
-        defer { (index, offset) = (index + 1, end) }
+        defer {
+            index = index + 1
+            offset = end
+        }
         return ParsedRequest(command: command, arguments: arguments, bytes: input[offset..<end], end: end)
     }
 }

@@ -54,7 +54,8 @@ package final class Forwarder {
     private var job: (any GatewayJob)?
     private var start: (nanoseconds: Int64, commandCount: Int) = (0, 0)
     /// The size of the job's requests, and of the replies so far.
-    private var (requestByteCount, replyByteCount) = (0, 0)
+    private var requestByteCount = 0
+    private var replyByteCount = 0
     private var mirror: SubscriptionMirror?
     /// The streams for ordinary commands. Blocking commands and subscriptions have their own.
     private var streams: [NodeID: LinkStream] = [:]
@@ -65,7 +66,9 @@ package final class Forwarder {
     private var isKilled = false
 
     init(_ session: Session, _ gateway: Gateway, as profile: ClientProfile? = nil) {
-        (self.session, self.gateway, ownProfile) = (session, gateway, profile)
+        self.session = session
+        self.gateway = gateway
+        ownProfile = profile
         router = EntryRouter(session, ShardAccess(gateway.executor))
     }
 
@@ -78,9 +81,9 @@ package final class Forwarder {
     /// Suspends the client until `job` is done. It begins after the earlier replies were sent.
     func begin(_ job: any GatewayJob, commandCount: Int, byteCount: Int) {
         assert(self.job == nil, "a client has one job at a time")
-        (self.job, start, requestByteCount) = (
-            job, (gateway.executor.host.monotonicNanoseconds, commandCount), byteCount
-        )
+        self.job = job
+        start = (gateway.executor.host.monotonicNanoseconds, commandCount)
+        requestByteCount = byteCount
         gateway.heldByteCount += byteCount
         gateway.counters.forwardedCount += commandCount
         session.commandCount &+= Int64(commandCount)
@@ -138,7 +141,9 @@ package final class Forwarder {
         cancelTimer()
         gateway.heldByteCount -= requestByteCount + replyByteCount
         assert(gateway.heldByteCount >= 0)
-        (requestByteCount, replyByteCount, isBlocked) = (0, 0, false)
+        requestByteCount = 0
+        replyByteCount = 0
+        isBlocked = false
     }
 
     func noteBlocked() { if !exchange(&isBlocked, with: true) { gateway.host.didBlock(session) } }
@@ -156,7 +161,10 @@ package final class Forwarder {
         endJob()
         mirror.take()?.close()
         for stream in streams.values { stream.abandon() }
-        (streams, streamsByIndex, watches, isAlerted) = ([:], [], RemoteWatches(), false)
+        streams = [:]
+        streamsByIndex = []
+        watches = RemoteWatches()
+        isAlerted = false
         gateway.remove(self)
     }
 

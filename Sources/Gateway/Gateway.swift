@@ -19,7 +19,10 @@ package final class Gateway {
     let executor: Executor
     package var counters = GatewayCounters()
     package var settings = GatewaySettings() {
-        didSet { (coordination.timeoutMilliseconds, coordination.copyByteLimit) = (timeout, settings.copyByteLimit) }
+        didSet {
+            coordination.timeoutMilliseconds = timeout
+            coordination.copyByteLimit = settings.copyByteLimit
+        }
     }
     let coordination: CoordinatorContext
     /// The buffer in which a job writes its reply.
@@ -50,7 +53,8 @@ package final class Gateway {
     package init(_ executor: Executor, host: any GatewayHost, seed: UInt64) {
         self.seed = seed
         coordination = CoordinatorContext(origin: seed)
-        (self.executor, self.host) = (executor, host)
+        self.executor = executor
+        self.host = host
         // Until the cluster's thread has published a map, no slot has an owner.
         topology = Topology(executor.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet()))
     }
@@ -229,7 +233,10 @@ package final class Gateway {
         for forwarder in forwarders.values where forwarder.isOfNode { forwarder.close() }
         for link in links.outgoing { link.close(because: "this node stops") }
         for link in links.incoming { link.close() }
-        (outgoing, incoming, links, alerted) = ([:], [:], ([], []), [])
+        outgoing = [:]
+        incoming = [:]
+        links = ([], [])
+        alerted = []
     }
 
     // MARK: Statistics
@@ -240,11 +247,15 @@ package final class Gateway {
             + links.incoming.reduce(0) { $0 + $1.multiplexer.bufferedByteCount }
     }
 
-    package func resetStatistics() { (counters, coordination.retryCount) = (GatewayCounters(), 0) }
+    package func resetStatistics() {
+        counters = GatewayCounters()
+        coordination.retryCount = 0
+    }
 
     package var figures: GatewayFigures {
         var figures = GatewayFigures()
-        (figures.counters, figures.clientCount) = (counters, forwarders.keys.count { $0 > 0 })
+        figures.counters = counters
+        figures.clientCount = forwarders.keys.count { $0 > 0 }
         figures.transactionRetryCount = coordination.retryCount
         figures.remoteSessionCount = links.incoming.reduce(0) { $0 + $1.remoteSessionCount }
         figures.linkCount =

@@ -27,7 +27,8 @@ public final class Topology {
             places[owner] = place
             shards[place].slots.add(start..<end)
         }
-        (self.map, self.shards) = (map, shards)
+        self.map = map
+        self.shards = shards
         primaries = Set(shards.compactMap { map.member($0.primary)?.id })
         homeSlot = (shards.first { map.isMine($0.firstSlot) } ?? shards.first)?.firstSlot ?? 0
     }

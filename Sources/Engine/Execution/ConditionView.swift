@@ -45,7 +45,8 @@ struct ConditionView {
         // The cluster sends clients to a replica that it has just promoted. Their writes wait until this node has left
         // its former primary.
         let isBeingPromoted = conditions.isReplica && conditions.slotMap?.isPrimary == true
-        (self.version, isChangingRole) = (version, isBeingPromoted || conditions.pauses[.failover] != nil)
+        self.version = version
+        isChangingRole = isBeingPromoted || conditions.pauses[.failover] != nil
         (slotMap, publishedSlotMap) = (origin.importMap ?? conditions.slotMap, current.slotMap)
         (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
         isProfilingKeys = conditions.isProfilingKeys && origin.isClient

@@ -8,7 +8,10 @@ struct LocalExpiries {
         let deadline: Int64?
         var heapIndex = 0
 
-        init(_ key: KeyName, at time: Int64) { (self.key, deadline) = (key, time) }
+        init(_ key: KeyName, at time: Int64) {
+            self.key = key
+            deadline = time
+        }
     }
 
     private var appointments: [KeyName: Appointment] = [:]

@@ -37,13 +37,20 @@ struct RunFrame {
 
     // MARK: Sessions
 
-    mutating func beginRun(of session: Session) { (self.session, hasRecorded, dataUse) = (session, false, .none) }
+    mutating func beginRun(of session: Session) {
+        self.session = session
+        hasRecorded = false
+        dataUse = .none
+    }
 
     /// Continues the work of a suspended session, outside of a run.
     mutating func enterSession(_ session: Session) { self.session = session }
     mutating func leaveSession() { session = nil }
 
-    mutating func forgetRun() { (hasRecorded, dataUse) = (false, .none) }
+    mutating func forgetRun() {
+        hasRecorded = false
+        dataUse = .none
+    }
     mutating func noteRecording() { hasRecorded = true }
 
     // MARK: Transactions and scripts
@@ -68,8 +75,16 @@ struct RunFrame {
     }
 
     /// Lets the next command run as one of a file, because another node has recorded it.
-    mutating func beginChange(isQuiet: Bool) { (origin, isInChange, self.isQuiet) = (.file, true, isQuiet) }
-    mutating func endChange() { (origin, isInChange, isQuiet) = (.client, false, false) }
+    mutating func beginChange(isQuiet: Bool) {
+        origin = .file
+        isInChange = true
+        self.isQuiet = isQuiet
+    }
+    mutating func endChange() {
+        origin = .client
+        isInChange = false
+        isQuiet = false
+    }
 
     // MARK: Replies
 

@@ -33,10 +33,13 @@ final class KeyListing: LongWork, @unchecked Sendable {
 
     /// All partitions must be locked.
     init(on executor: Executor, for session: Session) {
-        (self.session, command, database) = (session, executor.call.command, executor.call.database)
+        self.session = session
+        command = executor.call.command
+        database = executor.call.database
         owned = OwnedArguments(copying: executor.call.arguments)
         followsMap = executor.isRouted && executor.isClusterEnabled
-        (reply.version, reply.limit) = (session.version, executor.settings.replyByteLimit(of: session))
+        reply.version = session.version
+        reply.limit = executor.settings.replyByteLimit(of: session)
         makeWalks(executor)
         executor.keyspaceObserversDidChange()
     }

@@ -27,7 +27,10 @@ public final class PushedFrame: Sendable {
     }
 
     /// Uses bytes that were encoded for the version of one client.
-    public init(encoded bytes: [UInt8]) { (ofVersion2, self.isForAll) = (bytes, false) }
+    public init(encoded bytes: [UInt8]) {
+        ofVersion2 = bytes
+        self.isForAll = false
+    }
 
     /// Returns the bytes for a client with this version of RESP.
     public func bytes(version: UInt8) -> [UInt8] {

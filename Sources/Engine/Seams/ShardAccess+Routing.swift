@@ -11,7 +11,8 @@ extension ShardAccess {
         guard let slotMap else { return false }
         var (hasKeys, servesAll) = (false, true)
         command.forEachKey(in: arguments) { index in
-            (hasKeys, servesAll) = (true, servesAll && slotMap.servesHere(hashSlot(of: arguments[index])))
+            hasKeys = true
+            servesAll = servesAll && slotMap.servesHere(hashSlot(of: arguments[index]))
         }
         return hasKeys && servesAll
     }

@@ -12,7 +12,10 @@ public struct LatencyDistribution: Sendable {
     /// The number of durations.
     public let total: UInt64
 
-    init(ascending steps: [Step]) { (self.steps, total) = (steps, steps.reduce(0) { $0 &+ $1.count }) }
+    init(ascending steps: [Step]) {
+        self.steps = steps
+        total = steps.reduce(0) { $0 &+ $1.count }
+    }
 
     /// Returns nil if there are no `parts`.
     public init?(sumOf parts: [LatencyDistribution]) {

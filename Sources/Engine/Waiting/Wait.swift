@@ -97,7 +97,8 @@ public final class Wait: Timed, @unchecked Sendable {
         alsoOnDeletion = request.alsoOnDeletion
         self.signal = signal
         let waited = signal?.waitedMilliseconds ?? 0
-        (start, isResumed) = (executor.now - waited, waited > 0)
+        start = executor.now - waited
+        isResumed = waited > 0
         end = signal != nil ? nil : request.deadline.map(executor.steadyTime)
         retryTime = request.retryTime.map(executor.steadyTime)
         self.ticks = ticks

@@ -60,7 +60,8 @@ final class Batch: GatewayJob {
 
     func begin(with topology: Topology, at now: Int64) {
         assert(lanes.isEmpty && plan.parts.isEmpty && inFlight.isEmpty)
-        (self.topology, progressTime) = (topology, now)
+        self.topology = topology
+        progressTime = now
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
@@ -76,15 +77,23 @@ final class Batch: GatewayJob {
         }
         plan.removeAll()
         lanes.removeAll(keepingCapacity: true)
-        if !errors.isEmpty || !scripts.isEmpty { (errors, scripts) = ([], []) }
+        if !errors.isEmpty || !scripts.isEmpty {
+            errors = []
+            scripts = []
+        }
         if retries != nil || leadingError != nil {
             crossShardJob.take()?.end(client)
-            (leadingError, retries, openSlot, spansShards, isSplitByMove, crossShardReplies) = (
-                nil, nil, nil, false, false, []
-            )
+            leadingError = nil
+            retries = nil
+            openSlot = nil
+            spansShards = false
+            isSplitByMove = false
+            crossShardReplies = []
         }
         if !inFlight.isEmpty { inFlight = InFlight() }
-        (requiredStream, topology, nextPart) = (nil, nil, 0)
+        requiredStream = nil
+        topology = nil
+        nextPart = 0
         client.gateway.giveBack(self)
     }
 
@@ -155,12 +164,14 @@ final class Batch: GatewayJob {
             return true
         }
         let job = crossShardJob ?? CrossShardJob(command, plan.arguments(of: part), client, hasOwnStreams: true)
-        (crossShardJob, reply.version) = (job, client.session.version)
+        crossShardJob = job
+        reply.version = client.session.version
         guard job.advance(client, reply) else { return false }
         crossShardJob.take()?.end(client)
         plan.parts[nextPart].state = .ranAcrossShards(crossShardReplies.count)
         crossShardReplies.append(reply.unsent.array)
-        (nextPart, retries) = (nextPart + 1, Retries(at: client.gateway.now))
+        nextPart = nextPart + 1
+        retries = Retries(at: client.gateway.now)
         return true
     }
 
@@ -185,11 +196,14 @@ final class Batch: GatewayJob {
         if lanes[lane].first < 0 {
             stream.prepare(options)
             for source in scripts { stream.send(.script, source) }
-            (lanes[lane].first, stream.owesWork) = (nextPart, true)
+            lanes[lane].first = nextPart
+            stream.owesWork = true
         } else {
             plan.parts[lanes[lane].last].next = nextPart
         }
-        (lanes[lane].last, plan.parts[nextPart].state, plan.parts[nextPart].next) = (nextPart, .sent, -1)
+        lanes[lane].last = nextPart
+        plan.parts[nextPart].state = .sent
+        plan.parts[nextPart].next = -1
         stream.queue(plan.bytes(of: part))
         if part.writes { client.noteWrite(on: stream.node) }
         inFlight.add(part, plan, lane: lane)
@@ -228,7 +242,8 @@ final class Batch: GatewayJob {
 
     @inline(__always)
     private func removeFirst(of lane: Int) {
-        (lanes[lane].first, lanes[lane].leadingCount) = (plan.parts[lanes[lane].first].next, 0)
+        lanes[lane].first = plan.parts[lanes[lane].first].next
+        lanes[lane].leadingCount = 0
         if lanes[lane].first < 0 { lanes[lane].stream.owesWork = false }
         inFlight.removeOne()
     }
@@ -237,7 +252,8 @@ final class Batch: GatewayJob {
     @discardableResult
     private func takeBackFirst(of lane: Int) -> Bool {
         let index = lanes[lane].first
-        (plan.parts[index].state, leadingError) = (.unsent, nil)
+        plan.parts[index].state = .unsent
+        leadingError = nil
         removeFirst(of: lane)
         if retries == nil { retries = Retries(at: progressTime) }
         defer { nextPart = min(nextPart, index) }

@@ -100,7 +100,8 @@ struct BatchPlan {
         let (range, start) = (append(bytes), keys.count)
         keys += slots.enumerated().map { Key(number: $0, slot: $1) }
         var part = Part(operation: operations.count, request: range, slot: slots[0], writes: writes)
-        (part.keys, part.leadingReplyCount) = (start..<keys.count, count - 1)
+        part.keys = start..<keys.count
+        part.leadingReplyCount = count - 1
         parts.append(part)
         operations.append(Operation(command: command, request: range, isSplittable: false))
     }
@@ -154,7 +155,8 @@ struct BatchPlan {
                 slot: keys[start].slot,
                 writes: whole.writes
             )
-            (part.keys, part.isPiece) = (start..<end, true)
+            part.keys = start..<end
+            part.isPiece = true
             parts.insert(part, at: place)
             place += 1
         }

@@ -64,18 +64,23 @@ final class BlockingJob: GatewayJob {
     private var move: Move?
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
-        (command, words) = (request.command, request.arguments.arrays)
+        command = request.command
+        words = request.arguments.arrays
         var slots: [Int] = []
         command.forEachKey(in: request.arguments) { slots.append(hashSlot(of: request.arguments[$0])) }
         self.slots = slots.isEmpty ? [client.gateway.topology.homeSlot] : slots
         layout = command.routing == .together ? nil : KeyLayout(command, request.arguments)
-        (startTime, retries) = (client.gateway.now, Retries(at: client.gateway.now))
+        startTime = client.gateway.now
+        retries = Retries(at: client.gateway.now)
         regroup(client.gateway.topology)
         let onlyAsks = client.isIdleConsumer && command.mayChangeAnything && command.routing != .allReady
         for index in groups.indices { groups[index].onlyAsks = onlyAsks }
     }
 
-    func stopWaiting(error: String?) { (deadline, unblockingError) = (.min, error) }
+    func stopWaiting(error: String?) {
+        deadline = .min
+        unblockingError = error
+    }
 
     func end(_ client: Forwarder) {
         for group in groups { group.stream?.abandon() }
@@ -148,7 +153,8 @@ final class BlockingJob: GatewayJob {
         }
         guard failure == nil, let index = groups.firstIndex(where: { $0.state == .untried }) else { return }
         if case .isDue = move {
-            (move, groups[index].state) = (.runs(CrossShardJob(command, OwnedArguments(words), client)), .trying)
+            move = .runs(CrossShardJob(command, OwnedArguments(words), client))
+            groups[index].state = .trying
             return client.alert()
         }
         switch retries.nextAction(for: slots[groups[index].keys[0]], client) {
@@ -165,7 +171,9 @@ final class BlockingJob: GatewayJob {
             stream.prepare(options)
             request(for: groups[index]).withBytes(stream.queue)
             stream.flush()
-            (groups[index].stream, groups[index].state, stream.owesWork) = (stream, .trying, true)
+            groups[index].stream = stream
+            groups[index].state = .trying
+            stream.owesWork = true
         }
     }
 
@@ -272,7 +280,8 @@ final class BlockingJob: GatewayJob {
 
     private func beginWaiting(_ index: Int, _ milliseconds: Int64?, _ replacements: [Int: [UInt8]], _ gateway: Gateway)
     {
-        (groups[index].state, retries) = (.waiting, Retries(at: gateway.now))
+        groups[index].state = .waiting
+        retries = Retries(at: gateway.now)
         groups[index].stream?.owesWork = false
         if deadline == nil { setDeadline(after: milliseconds) }
         // XREAD has turned `$` into an id, so that no entry is missed when the group is tried again.

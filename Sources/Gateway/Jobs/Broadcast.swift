@@ -47,7 +47,8 @@ final class Broadcast: GatewayJob {
     private let request: [UInt8]
     private let scope: Scope
     private let merge: ReplyMerge
-    private let (writes, blocks): (Bool, Bool)
+    private let writes: Bool
+    private let blocks: Bool
     private var attempts: [Recipient: Exchange] = [:]
     private var startTime: Int64?
     private var wordCount = 0
@@ -70,7 +71,11 @@ final class Broadcast: GatewayJob {
     }
 
     init(_ request: [UInt8], to scope: Scope, _ merge: ReplyMerge, writes: Bool = false, blocks: Bool = false) {
-        (self.request, self.scope, self.merge, self.writes, self.blocks) = (request, scope, merge, writes, blocks)
+        self.request = request
+        self.scope = scope
+        self.merge = merge
+        self.writes = writes
+        self.blocks = blocks
     }
 
     /// The replies that have arrived, and the number of recipients without one.
@@ -186,7 +191,8 @@ final class Broadcast: GatewayJob {
         stream.prepare(options)
         request.withBytes(stream.queue)
         stream.flush()
-        (attempt.stream, stream.owesWork) = (stream, true)
+        attempt.stream = stream
+        stream.owesWork = true
         if writes, scope == .shards { client.noteWrite(on: stream.node) }
     }
 
@@ -215,7 +221,8 @@ final class Broadcast: GatewayJob {
             attempt.outcome = .leftOut
         }
         if case .member = name, attempt.outcome == nil { attempt.outcome = .leftOut }
-        (attempt.stream, stream.owesWork) = (nil, false)
+        attempt.stream = nil
+        stream.owesWork = false
         stream.discardReplies()
     }
 }

@@ -23,7 +23,8 @@ struct InFlight {
     @inline(__always)
     mutating func add(_ part: BatchPlan.Part, _ plan: BatchPlan, lane: Int) {
         if count == 0 {
-            (commonLane, commonOperation) = (lane, part.operation)
+            commonLane = lane
+            commonOperation = part.operation
             if exchange(&hasReads, with: false) { readSlots = .zero }
         }
         if commonLane != lane { commonLane = nil }

@@ -12,7 +12,8 @@ final class InquiryJob: GatewayJob {
     private let completion: ([UInt8]) -> Void
 
     init(_ audience: Audience, _ request: [UInt8], _ session: Session, _ completion: @escaping ([UInt8]) -> Void) {
-        (self.session, self.completion) = (session, completion)
+        self.session = session
+        self.completion = completion
         broadcast = Broadcast(request, to: audience == .shards ? .shards : .members, .concatenation)
     }
 

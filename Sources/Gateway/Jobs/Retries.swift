@@ -46,7 +46,9 @@ struct Retries {
     }
 
     private mutating func pause(because reason: String, at now: Int64) {
-        (self.reason, passedError, hint) = (reason, nil, nil)
+        self.reason = reason
+        passedError = nil
+        hint = nil
         nextTime = now + min(Self.longestPause, 1 << min(count, 6))
         count += 1
     }

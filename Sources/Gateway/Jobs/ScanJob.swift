@@ -19,7 +19,8 @@ final class ScanJob: GatewayJob {
     private var keyCount = 0
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
-        (command, self.request) = (request.command, Request(words: request.arguments.arrays))
+        command = request.command
+        self.request = Request(words: request.arguments.arrays)
         wantedCount = if case .cursor(_, let count) = request.command.scope { count(request.arguments) } else { 0 }
     }
 
@@ -54,7 +55,8 @@ final class ScanJob: GatewayJob {
     private func beginStep(_ client: Forwarder) -> Batch {
         let batch = client.gateway.takeBatch()
         request.encoded.withBytes { batch.plan.add($0, as: command, slots: [cursor.slot], writes: false) }
-        (self.batch, stepCount) = (batch, stepCount + 1)
+        self.batch = batch
+        stepCount = stepCount + 1
         return batch
     }
 

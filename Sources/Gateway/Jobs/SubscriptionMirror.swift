@@ -32,7 +32,8 @@ final class SubscriptionMirror {
 
     /// Sends a change to the members. The entry node makes it next.
     func add(_ request: ParsedRequest, _ client: Forwarder) {
-        (change, deadline) = (request.bytes.array, deadline ?? client.gateway.now + Self.patienceMilliseconds)
+        change = request.bytes.array
+        deadline = deadline ?? client.gateway.now + Self.patienceMilliseconds
         client.router.noteMirrored()
         for stream in streams.values where stream.isOpen { send(change, on: stream) }
         openMissingStreams(client)
@@ -61,7 +62,8 @@ final class SubscriptionMirror {
             var requests = session.subscribingRequests.flatMap { Request(words: $0).encoded }
             if client.router.isAboutToSubscribe { requests += change }
             let stream = link.openStream(for: client)
-            (streams[member.id], markerCounts[member.id]) = (stream, 0)
+            streams[member.id] = stream
+            markerCounts[member.id] = 0
             send(requests, on: stream)
         }
     }
@@ -85,7 +87,10 @@ final class SubscriptionMirror {
                 }
             }
             stream.discardReplies()
-            if !stream.isOpen { (streams[node], markerCounts[node]) = (nil, nil) }
+            if !stream.isOpen {
+                streams[node] = nil
+                markerCounts[node] = nil
+            }
         }
     }
 

@@ -21,14 +21,17 @@ package struct ClientProfile: Equatable {
     package var isNoEvict = false
     package var fieldsets: [Fieldset] = []
 
-    package init(peer: SocketAddress, local: SocketAddress) { (self.peer, self.local) = (peer, local) }
+    package init(peer: SocketAddress, local: SocketAddress) {
+        self.peer = peer
+        self.local = local
+    }
 
     /// The profile for the steps that a node takes by itself. They need no rights.
     static var ofNode: ClientProfile {
         var profile = ClientProfile(peer: .inProcess, local: .inProcess)
-        (profile.name, profile.user, profile.isNoEvict) = (
-            Array("transaction-recovery".utf8), Array("default".utf8), true
-        )
+        profile.name = Array("transaction-recovery".utf8)
+        profile.user = Array("default".utf8)
+        profile.isNoEvict = true
         return profile
     }
 
@@ -58,8 +61,13 @@ package struct ClientProfile: Equatable {
         guard numbers.count == 6, numbers[2] >= 0, numbers[3] == 2 || numbers[3] == 3 else { return nil }
         peer = SocketAddress(host: reply[0].text, port: numbers[0])
         local = SocketAddress(host: reply[1].text, port: numbers[1])
-        (name, user, rules) = (reply[2].bytes ?? [], reply[3].bytes ?? [], reply[4].bytes ?? [])
-        (database, version, isNoTouch, isNoEvict) = (numbers[2], UInt8(numbers[3]), numbers[4] != 0, numbers[5] != 0)
+        name = reply[2].bytes ?? []
+        user = reply[3].bytes ?? []
+        rules = reply[4].bytes ?? []
+        database = numbers[2]
+        version = UInt8(numbers[3])
+        isNoTouch = numbers[4] != 0
+        isNoEvict = numbers[5] != 0
         fieldsets = reply[11].elements.map { $0.elements.compactMap(\.bytes) }.filter { !$0.isEmpty }
     }
 }

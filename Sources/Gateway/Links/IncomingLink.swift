@@ -22,7 +22,8 @@ final class IncomingLink {
     @safe private unowned(unsafe) let gateway: Gateway
     private let isTrusted: () -> Bool
     private var remoteSessions: [UInt32: RemoteSession] = [:]
-    private var (heardAt, trustedAt): (Int64, Int64)
+    private var heardAt: Int64
+    private var trustedAt: Int64
 
     /// - Parameter isTrusted: whether the secret that the entry node has proved is still valid.
     init(
@@ -32,9 +33,13 @@ final class IncomingLink {
         isLocal: Bool,
         isTrusted: @escaping () -> Bool
     ) {
-        (self.entry, self.multiplexer, self.gateway, self.isTrusted) = (entry, multiplexer, gateway, isTrusted)
+        self.entry = entry
+        self.multiplexer = multiplexer
+        self.gateway = gateway
+        self.isTrusted = isTrusted
         self.isLocal = isLocal
-        (heardAt, trustedAt) = (gateway.now, gateway.now)
+        heardAt = gateway.now
+        trustedAt = gateway.now
         multiplexer.send(.pong)
     }
 

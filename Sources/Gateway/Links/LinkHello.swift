@@ -12,7 +12,10 @@ package struct LinkHello: Equatable {
     package let entry: NodeID
     package let owner: NodeID
 
-    package init(entry: NodeID, owner: NodeID) { (self.entry, self.owner) = (entry, owner) }
+    package init(entry: NodeID, owner: NodeID) {
+        self.entry = entry
+        self.owner = owner
+    }
 
     package init?(_ bytes: [UInt8]) {
         let ids = bytes.dropFirst(Self.signature.count)

@@ -35,7 +35,10 @@ final class LinkStream: StreamEnd {
     private var options = RemoteOptions()
 
     init(_ number: UInt32, on link: OutgoingLink, _ multiplexer: Multiplexer, for forwarder: Forwarder) {
-        (self.number, self.link, self.multiplexer, self.forwarder) = (number, link, multiplexer, forwarder)
+        self.number = number
+        self.link = link
+        self.multiplexer = multiplexer
+        self.forwarder = forwarder
     }
 
     var node: NodeID { link.node }
@@ -115,7 +118,8 @@ final class LinkStream: StreamEnd {
         assert(reply.isEmpty)
         let version = reply.version
         reply.exchange(with: input)
-        (reply.version, scanner) = (version, ReplyScanner())
+        reply.version = version
+        scanner = ReplyScanner()
     }
 
     // MARK: Ending
@@ -132,7 +136,8 @@ final class LinkStream: StreamEnd {
     func abandon(because reason: String = "") {
         guard isOpen else { return }
         send(.close)
-        (ending, forwarder) = (.lost(reason: reason), nil)
+        ending = .lost(reason: reason)
+        forwarder = nil
         link.remove(self)
     }
 }

@@ -31,9 +31,17 @@ final class Multiplexer {
     private let input: ReplyBuffer?
     private var queue: [any StreamEnd] = []
 
-    init(_ link: any LinkConnection) { (self.link, output, input) = (link, link.output, nil) }
+    init(_ link: any LinkConnection) {
+        self.link = link
+        output = link.output
+        input = nil
+    }
 
-    private init(output: ReplyBuffer, input: ReplyBuffer) { (link, self.output, self.input) = (nil, output, input) }
+    private init(output: ReplyBuffer, input: ReplyBuffer) {
+        link = nil
+        self.output = output
+        self.input = input
+    }
 
     /// Returns the two ends of a link without a socket, on which a node reaches its own keys.
     static func pair() -> (Multiplexer, Multiplexer) {
@@ -114,6 +122,7 @@ final class Multiplexer {
 
     func close() {
         link?.close()
-        (queue, isReadable) = ([], false)
+        queue = []
+        isReadable = false
     }
 }

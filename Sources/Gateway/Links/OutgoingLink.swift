@@ -46,15 +46,20 @@ final class OutgoingLink {
     private var streams: [UInt32: LinkStream] = [:]
     private var lastStream: UInt32 = 0
     private var failure = "it is being connected"
-    private var (failureCount, refusalCount) = (0, 0)
-    private var (heardAt, usedAt): (Int64, Int64)
+    private var failureCount = 0
+    private var refusalCount = 0
+    private var heardAt: Int64
+    private var usedAt: Int64
     private var pingedAt: Int64?
     private var nextPingTime: Int64 = 0
 
     /// - Parameter own: the end of a link without a socket, if `node` is this one.
     init(to node: NodeID, token: Poller.Token, own: Multiplexer? = nil, _ gateway: Gateway) {
-        (self.node, self.token, self.gateway) = (node, token, gateway)
-        (heardAt, usedAt) = (gateway.now, gateway.now)
+        self.node = node
+        self.token = token
+        self.gateway = gateway
+        heardAt = gateway.now
+        usedAt = gateway.now
         if let own { state = .open(own) }
     }
 
@@ -101,7 +106,8 @@ final class OutgoingLink {
         do throws(SystemError) {
             let (link, greeting) = try gateway.host.openLink(to: member, token: token)
             greeting.firstBytes.withBytes(link.output.append)
-            (state, self.greeting) = (.opening(Multiplexer(link), since: gateway.now), greeting)
+            state = .opening(Multiplexer(link), since: gateway.now)
+            self.greeting = greeting
         } catch {
             close(because: error.reason)
         }
@@ -110,10 +116,16 @@ final class OutgoingLink {
     func close(because reason: String) {
         if let link = multiplexer?.link { gateway.host.unwatch(link) }
         multiplexer?.close()
-        (hasFailed, failure, failureCount) = (retiringTickCount == 0, reason, failureCount + 1)
+        hasFailed = retiringTickCount == 0
+        failure = reason
+        failureCount = failureCount + 1
         state = .closed(until: gateway.now + min(500, 5 << min(failureCount, 7)))
-        (isGreeted, refusalCount) = (false, 0)
-        (greeting, pingedAt, isSilent, retiringTickCount) = (nil, nil, false, 0)
+        isGreeted = false
+        refusalCount = 0
+        greeting = nil
+        pingedAt = nil
+        isSilent = false
+        retiringTickCount = 0
         for stream in exchange(&streams, with: [:]).valuesByKey { stream.didEnd(.lost(reason: problem)) }
     }
 
@@ -167,7 +179,8 @@ final class OutgoingLink {
     }
 
     private func handle(_ frame: Frame, ending: inout String?) {
-        (heardAt, pingedAt) = (gateway.now, nil)
+        heardAt = gateway.now
+        pingedAt = nil
         if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
         switch frame.kind {
         case .data: streams[frame.stream]?.receive(frame.payload)
@@ -176,7 +189,10 @@ final class OutgoingLink {
         case .close: streams.removeValue(forKey: frame.stream)?.didEnd(CloseReason(frame.payload))
         case .pong:
             guard case .opening(let multiplexer, _) = state else { break }
-            (state, hasFailed, failureCount, refusalCount) = (.open(multiplexer), false, 0, 0)
+            state = .open(multiplexer)
+            hasFailed = false
+            failureCount = 0
+            refusalCount = 0
             gateway.linkDidOpen()
         default: ending = "it has sent an unexpected frame"
         }
@@ -189,7 +205,10 @@ final class OutgoingLink {
         switch state {
         case .closed: break
         case .opening(_, let since):
-            if gateway.now - since > 2 * Self.quietMilliseconds { (hasFailed, failure) = (true, "it does not answer") }
+            if gateway.now - since > 2 * Self.quietMilliseconds {
+                hasFailed = true
+                failure = "it does not answer"
+            }
             if gateway.now - since > Self.openingMilliseconds { close(because: failure) }
         case .open(let multiplexer):
             guard multiplexer.link != nil else { return }
@@ -207,7 +226,8 @@ final class OutgoingLink {
         guard pingedAt != nil else {
             // The owner must hear of this node, too, even if it sends messages all the time.
             guard gateway.now - heardAt >= Self.quietMilliseconds || gateway.now >= nextPingTime else { return }
-            (pingedAt, nextPingTime) = (gateway.now, gateway.now + Self.longestPingPause)
+            pingedAt = gateway.now
+            nextPingTime = gateway.now + Self.longestPingPause
             return multiplexer.send(.ping)
         }
         // This worker may have been the one that stood still.

@@ -33,7 +33,10 @@ struct Redirect: Equatable {
     let text: String
 
     init(_ kind: Kind, slot: Int = 0, node: NodeID? = nil, _ text: String = "") {
-        (self.kind, self.slot, self.node, self.text) = (kind, slot, node, text)
+        self.kind = kind
+        self.slot = slot
+        self.node = node
+        self.text = text
     }
 
     /// Returns nil for a refusal that will not pass.

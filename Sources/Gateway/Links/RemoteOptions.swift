@@ -17,7 +17,8 @@ struct RemoteOptions: Equatable {
 
     init(_ bytes: Bytes) {
         let flags = bytes.isEmpty ? 0 : bytes[0]
-        (isAsking, onlyWaits) = (flags & 1 != 0, flags & 2 != 0)
+        isAsking = flags & 1 != 0
+        onlyWaits = flags & 2 != 0
         waitedMilliseconds = bytes.count >= 5 ? bytes.word32(at: 1) : 0
         expectedSlots = bytes.count >= 13 ? SlotDigest(value: bytes.word64(at: 5)) : nil
     }

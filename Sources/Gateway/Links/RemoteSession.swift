@@ -33,7 +33,10 @@ package final class RemoteSession: StreamEnd {
     private var isDropping = false
 
     init(_ number: UInt32, on link: IncomingLink, _ host: any GatewayHost) {
-        (self.number, self.link, self.host, isOfLocalNode) = (number, link, host, link.isLocal)
+        self.number = number
+        self.link = link
+        self.host = host
+        isOfLocalNode = link.isLocal
     }
 
     // MARK: For the worker

@@ -46,7 +46,8 @@ final class CrossShardJob: GatewayJob {
             in: client.session.database,
             of: gateway.executor.core.partitions.databaseCount
         )
-        (self.queuedCount, self.transport) = (queuedCount, transport)
+        self.queuedCount = queuedCount
+        self.transport = transport
         coordinator = TransactionCoordinator(request, gateway.coordination, at: gateway.now)
         for (command, words) in commands { transport.scripts += gateway.scripts(for: command, words.arguments) }
     }
@@ -95,11 +96,13 @@ extension Gateway {
         case .split, .allReady: if splits(command, arguments) { return false }
         default: return false
         }
-        var (owner, spans): (NodeIndex??, Bool) = (nil, false)
+        var owner: NodeIndex??
+        var spans = false
         command.forEachKey(in: arguments) { position in
             guard !spans else { return }
             let next = topology.map.owner(of: hashSlot(of: arguments[position]))
-            (spans, owner) = (owner ?? next != next, .some(next))
+            spans = owner ?? next != next
+            owner = .some(next)
         }
         return spans
     }

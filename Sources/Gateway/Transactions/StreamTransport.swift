@@ -18,9 +18,10 @@ final class StreamTransport: TransactionTransport {
 
     /// - Parameter isWatching: whether the client's watches count.
     init(for client: Forwarder, hasOwnStreams: Bool, isWatching: Bool = false) {
-        (self.client, self.hasOwnStreams, self.isWatching, start) = (
-            client, hasOwnStreams, isWatching, client.gateway.now
-        )
+        self.client = client
+        self.hasOwnStreams = hasOwnStreams
+        self.isWatching = isWatching
+        start = client.gateway.now
     }
 
     var topology: Topology { client.gateway.topology }

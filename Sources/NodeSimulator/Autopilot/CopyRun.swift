@@ -57,18 +57,22 @@ public struct CopyRun {
         let simulation = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
             configuration.seeds = (0..<founderCount).compactMap { SeedNode("\(Simulation.ip(of: $0)):7000") }
             (configuration.replicaWriteQuorum, configuration.manualFailoverTimeout) = (quorum, .seconds(2))
-            (configuration.isBusAuthenticated, configuration.allNodesVote) = (true, seed % 4 == 1)
+            configuration.isBusAuthenticated = true
+            configuration.allNodesVote = seed % 4 == 1
             (configuration.autopilot.isOn, configuration.autopilot.replicaCount) = (true, replicaCount)
-            (configuration.autopilot.nodeCount, configuration.autopilot.balancingDelay) = (founderCount, .seconds(3))
+            configuration.autopilot.nodeCount = founderCount
+            configuration.autopilot.balancingDelay = .seconds(3)
             configuration.autopilot.replacementDelay = nodeTimeout * 60
         }
         let keys = (0..<8).map { ListKey("key:\($0)") }
         piloted = PilotedCluster(
             DataCluster(simulation, keys: keys, quorum: quorum, nodeTimeout: nodeTimeout, random: random)
         )
-        (self.replicaCount, episodeCount) = (replicaCount, size == .small ? 1 : 2)
+        self.replicaCount = replicaCount
+        episodeCount = size == .small ? 1 : 2
         faults = fault.map { [$0] } ?? Fault.allCases
-        (backups, unborn) = (Array(repeating: [], count: nodeCount), Array(founderCount..<nodeCount - 1))
+        backups = Array(repeating: [], count: nodeCount)
+        unborn = Array(founderCount..<nodeCount - 1)
     }
 
     /// Returns the first failure; nil if there was none.

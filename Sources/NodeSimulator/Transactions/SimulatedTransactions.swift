@@ -103,7 +103,8 @@ final class SimulatedTransactions {
         while let range = try? scanner.next(in: replies) { reply = replies[range] }
         var isCommitted: Bool?
         if !reply.isError {
-            (isCommitted, doneCount) = (true, doneCount + 1)
+            isCommitted = true
+            doneCount = doneCount + 1
             let lists = (client.number == nil ? reply.elements : []).map {
                 $0.elements.compactMap { Int($0.string.text) }
             }

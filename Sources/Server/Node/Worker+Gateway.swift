@@ -112,12 +112,15 @@ extension Worker: GatewayHost {
     package func profile(of session: Session) -> ClientProfile {
         let client = Client.of(session)
         var profile = ClientProfile(peer: client.peer, local: client.local)
-        (profile.name, profile.database, profile.version) = (client.name, client.database, client.version)
-        (profile.isNoTouch, profile.isNoEvict, profile.fieldsets) = (
-            client.isNoTouch, client.isNoEvict, client.fieldsets.all
-        )
+        profile.name = client.name
+        profile.database = client.database
+        profile.version = client.version
+        profile.isNoTouch = client.isNoTouch
+        profile.isNoEvict = client.isNoEvict
+        profile.fieldsets = client.fieldsets.all
         if let user = client.user {
-            (profile.user, profile.rules) = (user.name, user.isRestricted ? user.rightRules.line : [])
+            profile.user = user.name
+            profile.rules = user.isRestricted ? user.rightRules.line : []
         }
         return profile
     }
@@ -169,10 +172,12 @@ extension Worker: GatewayHost {
         let client = remote.session.map(Client.of) ?? add(remote, profile)
         client.secondUser = entryUser
         client.setUser(user, isAuthenticated: true)
-        (client.name, client.database, client.version) = (profile.name, profile.database, profile.version)
-        (client.isNoTouch, client.isNoEvict, client.fieldsets) = (
-            profile.isNoTouch, profile.isNoEvict, Fieldsets(profile.fieldsets)
-        )
+        client.name = profile.name
+        client.database = profile.database
+        client.version = profile.version
+        client.isNoTouch = profile.isNoTouch
+        client.isNoEvict = profile.isNoEvict
+        client.fieldsets = Fieldsets(profile.fieldsets)
         clients.noteActivity(of: client)
         return client
     }

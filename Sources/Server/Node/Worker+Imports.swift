@@ -18,7 +18,10 @@ extension Worker {
     /// Makes a client the source of a migration, after the cluster's thread has accepted it.
     package func beginImport(_ migration: SlotMigration, on id: Int64) {
         node.log.notice("\(migration.description): begins. The source is node \(migration.source?.description ?? "")")
-        migration.update { ($0.importer, $0.memory.freeByteCount) = (index, core.memory.roomForMoves) }
+        migration.update {
+            $0.importer = index
+            $0.memory.freeByteCount = core.memory.roomForMoves
+        }
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots {
                 let keyspace = executor.call.keyspace(ofSlot: slot)

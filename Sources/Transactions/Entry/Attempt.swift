@@ -32,9 +32,11 @@ struct Attempt {
     private(set) var isDeciding = false
 
     init(_ id: TransactionID, _ layout: TransactionLayout, _ strategy: Strategy, term: HomeTerm?, copyByteLimit: Int) {
-        (self.id, self.layout, self.strategy, self.term, self.copyByteLimit) = (
-            id, layout, strategy, term, copyByteLimit
-        )
+        self.id = id
+        self.layout = layout
+        self.strategy = strategy
+        self.term = term
+        self.copyByteLimit = copyByteLimit
         unasked = layout.parts.indices.dropFirst(strategy.isOrdered ? 0 : 1).sorted {
             layout.parts[$0].node > layout.parts[$1].node
         }
@@ -117,7 +119,8 @@ struct Attempt {
             subtransaction: subtransaction
         )
         transport.send(.decide(request), to: home.node)
-        (isDeciding, votes) = (true, [])
+        isDeciding = true
+        votes = []
     }
 
     private mutating func collectDecision(_ transport: some TransactionTransport) -> Result? {

@@ -27,7 +27,8 @@ struct CommitPhase {
 
     /// - Parameter nodes: those that have voted; nil if there is no client.
     init(_ decision: CommitDecision, voters nodes: [NodeID]?) {
-        (self.decision, isForClient) = (decision, nodes != nil)
+        self.decision = decision
+        isForClient = nodes != nil
         participants = decision.writeSets.map { Progress(writeSet: $0) }
         replies = decision.writeSets.map { _ in nil }
         for (index, node) in zip(participants.indices, nodes ?? []) { participants[index].hint = (node, false) }
@@ -73,7 +74,8 @@ struct CommitPhase {
         participants[index].asked = nil
         switch result {
         case .answer(.done, let bytes):
-            (participants[index].isDone, replies[index]) = (true, bytes)
+            participants[index].isDone = true
+            replies[index] = bytes
             nodes.append(node)
         case .answer(.unknown, _): participants[index].isDone = true
         case .answer(.departed(_, let target), _): participants[index].hint = (target, true)
@@ -84,7 +86,8 @@ struct CommitPhase {
     }
 
     private mutating func pause(_ index: Int, because reason: String, _ transport: some TransactionTransport) {
-        (participants[index].hint, participants[index].nextTime) = (nil, transport.now + Self.pauseMilliseconds)
+        participants[index].hint = nil
+        participants[index].nextTime = transport.now + Self.pauseMilliseconds
         problem = reason
         transport.wake(at: participants[index].nextTime)
     }

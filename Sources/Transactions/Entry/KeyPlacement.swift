@@ -39,7 +39,9 @@ struct PlacedCommand {
     var fillsStandIn = false
 
     init(_ command: Command, _ words: OwnedArguments, in database: Int) {
-        (self.command, self.words, self.database) = (command, words, database)
+        self.command = command
+        self.words = words
+        self.database = database
         let arguments = words.arguments
         if command.needsAllShards {
             kind = .onAllShards
@@ -121,7 +123,8 @@ struct KeyPlacement {
             guard let owner = map.owner(of: slot) else { return unowned = slot }
             var key = PlacedCommand.Key(position: position, database: database, slot: slot, owner: owner)
             if !hints.departures.isEmpty, let target = hints.departures[command.name(of: key)].flatMap(map.index) {
-                (key.owner, key.hasDeparted) = (target, true)
+                key.owner = target
+                key.hasDeparted = true
             }
             placed.keys.append(key)
         }

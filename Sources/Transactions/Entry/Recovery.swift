@@ -27,7 +27,10 @@ public final class Recovery {
     private let start: Int64
     private var phase = Phase.starting
 
-    public init(_ transaction: InDoubt, at now: Int64) { (self.transaction, start) = (transaction, now) }
+    public init(_ transaction: InDoubt, at now: Int64) {
+        self.transaction = transaction
+        start = now
+    }
 
     /// Returns nil while it goes on, and then whether the record is closed.
     public func advance(_ transport: some TransactionTransport) -> Bool? {

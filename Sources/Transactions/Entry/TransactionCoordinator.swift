@@ -30,12 +30,15 @@ public final class TransactionCoordinator {
     private var committing: CommitPhase?
     private var homeReplies: [UInt8] = []
     private var hints = RetryHints()
-    private var (conflictCount, pauseCount, timeoutMilliseconds) = (
-        0, 0, TransactionCoordinator.firstTimeoutMilliseconds
-    )
+    private var conflictCount = 0
+    private var pauseCount = 0
+    private var timeoutMilliseconds = TransactionCoordinator.firstTimeoutMilliseconds
 
     public init(_ request: TransactionRequest, _ context: CoordinatorContext, at now: Int64) {
-        (self.request, self.context, writes, start) = (request, context, request.writes, now)
+        self.request = request
+        self.context = context
+        writes = request.writes
+        start = now
     }
 
     private var deadline: Int64 { start + max(context.timeoutMilliseconds, Self.leastMilliseconds) }
@@ -109,7 +112,9 @@ public final class TransactionCoordinator {
     private func collectTerm(of home: NodeID, _ transport: some TransactionTransport) -> Bool {
         switch transport.receive(from: home) {
         case nil: return giveUpIfOverdue(transport) { transport.disconnect(on: home) }
-        case .answer(.term(let term), _): (context.terms[home], phase) = (term, .pausing(until: .min))
+        case .answer(.term(let term), _):
+            context.terms[home] = term
+            phase = .pausing(until: .min)
         case .answer(let answer, _): retry(after: answer, of: home, isOfHome: true, transport)
         case .lost(let reason): pause(because: reason, transport)
         }
@@ -124,9 +129,9 @@ public final class TransactionCoordinator {
             guard !writes || attempt?.isDeciding == false else { return false }
             return giveUpIfOverdue(transport) { attempt?.disconnect(transport) }
         case .decided(let decision, let replies):
-            (committing, homeReplies, phase) = (
-                CommitPhase(decision, voters: attempt?.participants), replies, .committing
-            )
+            committing = CommitPhase(decision, voters: attempt?.participants)
+            homeReplies = replies
+            phase = .committing
             if writes { start = transport.now }
         case .aborted(let answer, let part):
             if let node = attempt?.layout.parts[part].node {
@@ -161,7 +166,9 @@ public final class TransactionCoordinator {
         case .conflict: conflictCount += 1
         case .term(let term): context.terms[node] = term
         // A participant has timed out, or an observed key has changed.
-        case .unknown: (timeoutMilliseconds, conflictCount) = (min(2 * timeoutMilliseconds, 1 << 20), conflictCount + 1)
+        case .unknown:
+            timeoutMilliseconds = min(2 * timeoutMilliseconds, 1 << 20)
+            conflictCount = conflictCount + 1
         case .departed(let keys, let target):
             for key in keys { hints.departures[key] = target }
             if transport.topology.map.index(of: target) == nil { pause(because: "its slot is moving", transport) }

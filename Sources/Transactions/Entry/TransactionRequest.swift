@@ -12,7 +12,9 @@ public struct TransactionRequest {
     let databaseCount: Int
 
     public init(_ commands: [(command: Command, words: OwnedArguments)], in database: Int, of databaseCount: Int) {
-        (self.commands, self.database, self.databaseCount) = (commands, database, databaseCount)
+        self.commands = commands
+        self.database = database
+        self.databaseCount = databaseCount
     }
 
     public var writes: Bool { commands.contains { $0.command.mayChangeAnything } }

@@ -26,7 +26,10 @@ public struct LinkFailure {
     /// Whether waiting is useless.
     let isFinal: Bool
 
-    public init(_ reason: String, isFinal: Bool = false) { (self.reason, self.isFinal) = (reason, isFinal) }
+    public init(_ reason: String, isFinal: Bool = false) {
+        self.reason = reason
+        self.isFinal = isFinal
+    }
 }
 
 public enum StepResult {

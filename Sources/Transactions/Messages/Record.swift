@@ -60,12 +60,14 @@ public struct Intent: Sendable {
     public let version: UInt8
 
     public init(_ request: Step.Prepare, keys: [KeyName], time: Int64, version: UInt8) {
-        (id, participant, homeSlot, commands) = (
-            request.id, request.participant, request.homeSlot, request.subtransaction.commands
-        )
-        (self.keys, coversShard, self.time, self.version) = (
-            keys, request.subtransaction.expectedSlots != nil, time, version
-        )
+        id = request.id
+        participant = request.participant
+        homeSlot = request.homeSlot
+        commands = request.subtransaction.commands
+        self.keys = keys
+        coversShard = request.subtransaction.expectedSlots != nil
+        self.time = time
+        self.version = version
     }
 }
 
@@ -87,7 +89,10 @@ public struct CommitDecision: Sendable {
     public let writeSets: [WriteSet]
 
     public init(_ id: TransactionID, homeSlot: Int, time: Int64, writeSets: [WriteSet]) {
-        (self.id, self.homeSlot, self.time, self.writeSets) = (id, homeSlot, time, writeSets)
+        self.id = id
+        self.homeSlot = homeSlot
+        self.time = time
+        self.writeSets = writeSets
     }
 }
 
@@ -116,7 +121,8 @@ extension Record: WireValue {
 
 extension TransactionID: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (origin, number) = try (reader.varint(), reader.varint())
+        origin = try reader.varint()
+        number = try reader.varint()
     }
 
     func write(to writer: inout WireWriter) {
@@ -126,7 +132,10 @@ extension TransactionID: WireValue {
 }
 
 extension ParticipantID: WireValue {
-    init(from reader: inout WireReader) throws(MalformedMessage) { (part, slot) = try (reader.number(), reader.slot()) }
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        part = try reader.number()
+        slot = try reader.slot()
+    }
 
     func write(to writer: inout WireWriter) {
         writer.number(part)
@@ -136,8 +145,13 @@ extension ParticipantID: WireValue {
 
 extension Intent: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, participant, homeSlot) = try (reader.value(), reader.value(), reader.slot())
-        (commands, keys, coversShard, time) = try (reader.list(), reader.list(), reader.flag(), reader.time())
+        id = try reader.value()
+        participant = try reader.value()
+        homeSlot = try reader.slot()
+        commands = try reader.list()
+        keys = try reader.list()
+        coversShard = try reader.flag()
+        time = try reader.time()
         version = try reader.flag() ? 3 : 2
     }
 
@@ -155,7 +169,10 @@ extension Intent: WireValue {
 
 extension CommitDecision: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, homeSlot, time, writeSets) = try (reader.value(), reader.slot(), reader.time(), reader.list())
+        id = try reader.value()
+        homeSlot = try reader.slot()
+        time = try reader.time()
+        writeSets = try reader.list()
     }
 
     func write(to writer: inout WireWriter) {
@@ -168,7 +185,8 @@ extension CommitDecision: WireValue {
 
 extension CommitDecision.WriteSet: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (participant, changes) = try (reader.value(), reader.list())
+        participant = try reader.value()
+        changes = try reader.list()
     }
 
     func write(to writer: inout WireWriter) {

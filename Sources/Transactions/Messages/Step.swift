@@ -143,9 +143,15 @@ extension Step: WireValue {
 
 extension Step.Prepare: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, mode, participant, homeSlot) = try (reader.value(), reader.choice(), reader.value(), reader.slot())
-        (isHome, waits, timeoutMilliseconds) = try (reader.flag(), reader.flag(), reader.number())
-        (copyByteLimit, subtransaction) = try (reader.number(), reader.value())
+        id = try reader.value()
+        mode = try reader.choice()
+        participant = try reader.value()
+        homeSlot = try reader.slot()
+        isHome = try reader.flag()
+        waits = try reader.flag()
+        timeoutMilliseconds = try reader.number()
+        copyByteLimit = try reader.number()
+        subtransaction = try reader.value()
     }
 
     func write(to writer: inout WireWriter) {
@@ -163,9 +169,14 @@ extension Step.Prepare: WireValue {
 
 extension Step.Decide: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, term, participants, waits) = try (reader.value(), reader.optional(), reader.list(), reader.flag())
-        (validUntil, isOutOfMemory) = try (reader.time(), reader.flag())
-        (copyByteLimit, subtransaction) = try (reader.number(), reader.value())
+        id = try reader.value()
+        term = try reader.optional()
+        participants = try reader.list()
+        waits = try reader.flag()
+        validUntil = try reader.time()
+        isOutOfMemory = try reader.flag()
+        copyByteLimit = try reader.number()
+        subtransaction = try reader.value()
     }
 
     func write(to writer: inout WireWriter) {
@@ -182,8 +193,11 @@ extension Step.Decide: WireValue {
 
 extension Step.Commit: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (id, time, writeSet) = try (reader.value(), reader.time(), reader.value())
-        (isAsking, isForClient) = try (reader.flag(), reader.flag())
+        id = try reader.value()
+        time = try reader.time()
+        writeSet = try reader.value()
+        isAsking = try reader.flag()
+        isForClient = try reader.flag()
     }
 
     func write(to writer: inout WireWriter) {
@@ -197,7 +211,8 @@ extension Step.Commit: WireValue {
 
 extension HomeTerm: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (generation, homeSlot) = try (reader.varint(), reader.slot())
+        generation = try reader.varint()
+        homeSlot = try reader.slot()
     }
 
     func write(to writer: inout WireWriter) {

@@ -95,9 +95,10 @@ extension StepAnswer: WireValue {
 
 extension StepAnswer.Vote: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (transfers, byteCount, validUntil, isOutOfMemory) = try (
-            reader.list(), reader.number(), reader.time(), reader.flag()
-        )
+        transfers = try reader.list()
+        byteCount = try reader.number()
+        validUntil = try reader.time()
+        isOutOfMemory = try reader.flag()
     }
 
     func write(to writer: inout WireWriter) {

@@ -31,7 +31,10 @@ public struct ShardCommand: @unchecked Sendable {
     public let isQuiet: Bool
 
     public init(index: Int, database: Int, words: OwnedArguments, isQuiet: Bool = false) {
-        (self.index, self.database, self.words, self.isQuiet) = (index, database, words, isQuiet)
+        self.index = index
+        self.database = database
+        self.words = words
+        self.isQuiet = isQuiet
     }
 }
 
@@ -60,16 +63,23 @@ public struct KeyContent: Sendable {
     public let payload: [UInt8]
     public let expiry: Int64?
 
-    public init(payload: [UInt8], expiry: Int64?) { (self.payload, self.expiry) = (payload, expiry) }
+    public init(payload: [UInt8], expiry: Int64?) {
+        self.payload = payload
+        self.expiry = expiry
+    }
 }
 
 // MARK: - Encoding
 
 extension Subtransaction: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (commands, transfers, checks) = try (reader.list(), reader.list(), reader.list())
-        (exports, imports) = try (reader.list(), reader.list())
-        (expectedSlots, isWatched) = try (reader.optional(), reader.flag())
+        commands = try reader.list()
+        transfers = try reader.list()
+        checks = try reader.list()
+        exports = try reader.list()
+        imports = try reader.list()
+        expectedSlots = try reader.optional()
+        isWatched = try reader.flag()
     }
 
     func write(to writer: inout WireWriter) {
@@ -85,7 +95,10 @@ extension Subtransaction: WireValue {
 
 extension ShardCommand: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (index, database, isQuiet, words) = try (reader.number(), reader.number(), reader.flag(), reader.arguments())
+        index = try reader.number()
+        database = try reader.number()
+        isQuiet = try reader.flag()
+        words = try reader.arguments()
     }
 
     func write(to writer: inout WireWriter) {
@@ -112,7 +125,10 @@ extension KeyName: WireValue {
 
 extension KeyTransfer: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
-        (key, need, part, content) = try (reader.value(), reader.choice(), reader.number(), reader.optional())
+        key = try reader.value()
+        need = try reader.choice()
+        part = try reader.number()
+        content = try reader.optional()
     }
 
     func write(to writer: inout WireWriter) {

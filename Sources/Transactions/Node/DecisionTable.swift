@@ -34,7 +34,8 @@ struct DecisionTable {
     mutating func term(under map: SlotMap, where isUsable: (Int) -> Bool) -> HomeTerm? {
         if let current, current.map === map, isUsable(current.term.homeSlot) { return current.term }
         let slot = (0..<slotCount).first { map.servesHere($0) && isUsable($0) }
-        (current, aborted) = (slot.map { (HomeTerm(generation: random.next(), homeSlot: $0), map) }, [])
+        current = slot.map { (HomeTerm(generation: random.next(), homeSlot: $0), map) }
+        aborted = []
         return current?.term
     }
 
@@ -60,10 +61,17 @@ struct DecisionTable {
     mutating func abort(_ id: TransactionID) {
         assert(decisions[id] == nil, "a decided attempt is never aborted")
         aborted.insert(id)
-        if aborted.count > Self.abortLimit { (current, aborted) = (nil, []) }
+        if aborted.count > Self.abortLimit {
+            current = nil
+            aborted = []
+        }
     }
 
     mutating func forget(_ id: TransactionID) -> Bool { decisions.removeValue(forKey: id) != nil }
     mutating func postpone(_ id: TransactionID, until time: Int64) { decisions[id]?.dueTime = time }
-    mutating func removeAll() { (decisions, current, aborted) = ([:], nil, []) }
+    mutating func removeAll() {
+        decisions = [:]
+        current = nil
+        aborted = []
+    }
 }

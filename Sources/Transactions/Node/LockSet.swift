@@ -56,7 +56,8 @@ struct LockCounts {
     private var hashes: [UInt64: Int] = [:]
     private var keySlots: [Int: Int] = [:]
     private var wholeSlots: [Int: Int] = [:]
-    private var (count, everythingCount) = (0, 0)
+    private var count = 0
+    private var everythingCount = 0
 
     var isEmpty: Bool { count == 0 }
 

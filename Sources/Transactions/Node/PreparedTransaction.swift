@@ -14,7 +14,10 @@ public struct PreparedTransaction: Sendable {
     var dueTime: Int64
 
     public init(_ intent: Intent, _ locks: LockSet, heldUnder: SlotMap?, at now: Int64, timeoutMilliseconds: Int) {
-        (self.intent, self.locks, self.heldUnder) = (intent, locks, heldUnder)
-        (start, dueTime) = (now, now + Int64(timeoutMilliseconds))
+        self.intent = intent
+        self.locks = locks
+        self.heldUnder = heldUnder
+        start = now
+        dueTime = now + Int64(timeoutMilliseconds)
     }
 }

@@ -55,7 +55,10 @@ public final class TransactionTable: Sendable {
     func change<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
         let (result, called) = state.withLock { state in
             let result = body(&state)
-            if !state.isIdle { (state.idleTickCount, state.wasActive) = (0, true) }
+            if !state.isIdle {
+                state.idleTickCount = 0
+                state.wasActive = true
+            }
             assert(state.prepared.isEmpty || !state.isIdle, "a prepared transaction has its locks")
             let isActive = !state.isIdle || isActive && state.idleTickCount < Self.idleTickLimit
             if active.exchange(isActive, ordering: .releasing) != isActive { context.setActive(isActive) }

@@ -27,9 +27,9 @@ final class ForeignKeys: KeyOverlay {
     init(_ request: Step.Decide, ownKeys: [KeyName], _ shard: ShardAccess) {
         self.shard = shard
         transfers = Dictionary(request.subtransaction.transfers.map { ($0.key, $0) }) { first, _ in first }
-        (isOutOfMemory, writeSets, self.ownKeys) = (
-            request.isOutOfMemory, request.participants.map(CommitDecision.WriteSet.init), ownKeys
-        )
+        isOutOfMemory = request.isOutOfMemory
+        writeSets = request.participants.map(CommitDecision.WriteSet.init)
+        self.ownKeys = ownKeys
         placeholder = Array("\0borrowed by \(request.id)".utf8)
     }
 
