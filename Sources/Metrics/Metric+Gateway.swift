@@ -25,7 +25,7 @@ extension Metric {
             $0.sum(\.gateway.counters.delayMicroseconds)
         }
         .exported(as: "apus_gateway_delay_seconds_total")
-        counter("gateway_retries", "Requests that were sent again, after a detour or the loss of a link.") {
+        counter("gateway_retries", "Requests that were sent again, after a redirect or the loss of a link.") {
             $0.sum(\.gateway.counters.retryCount)
         }
         .exported(as: "apus_gateway_retries_total")
