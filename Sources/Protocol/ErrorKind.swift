@@ -10,6 +10,7 @@ public enum ErrorKind: String, CaseIterable, Sendable {
     case readOnly = "READONLY"
     case staleReplica = "MASTERDOWN"
     case tooFewReplicas = "NOREPLICAS"
+    case failingDisk = "MISCONF"
     case slowScript = "BUSY"
     case noSlowScript = "NOTBUSY"
     case noPassword = "NOAUTH"

@@ -106,7 +106,12 @@ struct Admission {
         }
         // A script that has begun to write is not stopped, which would leave it half done.
         guard flags.contains(.write), !hasWritten else { return nil }
-        return executor.adopted.refusal(of: work) ?? memoryRefusal(of: work)
+        let limits = executor.frame.limits
+        guard let refusal = limits.map(\.refusal) ?? executor.adopted.refusalOfWrites(for: work.session) else {
+            return memoryRefusal(of: work)
+        }
+        executor.frame.limits?.hasRefused = true
+        return refusal
     }
 
     // MARK: Delays

@@ -154,19 +154,11 @@ struct ConditionView {
     }
 
     /// Returns the error of the second rule of `verdict`.
-    func refusal(of work: WorkUnit) -> CommandRefusal? {
+    private func refusal(of work: WorkUnit) -> CommandRefusal? {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
-        let (command, session) = (work.command, work.session)
-        let writes = work.flags.contains(.write)
-        if let writeRefusal, writes || writeRefusal.isAboutDisk && command.traits.contains(.reportsDiskFailure) {
-            // After a failover, the replicas need a moment to connect. Sentinel's clients retry only after READONLY.
-            let retries = writeRefusal == .tooFewReplicas && slotMap?.singleShard.sentinelName != nil
-            return retries && !session.isReadOnly
-                ? CommandRefusal(.notPrimary, "READONLY Not enough good replicas to write.")
-                : CommandRefusal(writeRefusal.isAboutDisk ? .failingDisk : .tooFewReplicas, writeRefusal.text)
-        }
-        if writes, obstacles.contains(.readOnly) || isUnfitPrimary && !session.isReadOnly {
-            return .readOnly
+        let reportsDisk = writeRefusal?.isAboutDisk == true && work.command.traits.contains(.reportsDiskFailure)
+        if reportsDisk || work.flags.contains(.write), let refusal = refusalOfWrites(for: work.session) {
+            return refusal
         }
         // An administrator must still be able to empty and reset a forgotten node.
         guard slotMap?.isForgotten != true else {
@@ -175,6 +167,19 @@ struct ConditionView {
         let needsFreshData =
             obstacles.contains(.stale) && work.contains { command, _ in !command.flags.contains(.stale) }
         return needsFreshData ? .stale : nil
+    }
+
+    /// Returns why the session must not write.
+    func refusalOfWrites(for session: Session) -> CommandRefusal? {
+        guard !obstacles.isDisjoint(with: [.readOnly, .refusesWrites]) else { return nil }
+        guard let writeRefusal else {
+            return obstacles.contains(.readOnly) || isUnfitPrimary && !session.isReadOnly ? .readOnly : nil
+        }
+        // After a failover, the replicas need a moment to connect. Sentinel's clients retry only after READONLY.
+        if writeRefusal == .tooFewReplicas, slotMap?.singleShard.sentinelName != nil, !session.isReadOnly {
+            return CommandRefusal(.notPrimary, "READONLY Not enough good replicas to write.")
+        }
+        return CommandRefusal(writeRefusal.isAboutDisk ? .failingDisk : .tooFewReplicas, writeRefusal.text)
     }
 
     /// Why this node cannot speak for its shard; nil if it is a primary that can have no successor.

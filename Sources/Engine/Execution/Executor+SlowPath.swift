@@ -50,16 +50,18 @@ extension Executor {
 
         switch admission.verdict(on: work) {
         case .run, .runUnlocked:
-            return isQueued
-                ? queue(command, arguments, session, replyMark: mark)
-                : performAdmitted(command, arguments, firstKey, session, replyMark: mark)
+            if isQueued { return queue(command, arguments, session, replyMark: mark) }
+            if session.isRouted, work.flags.contains(.runsScript), let refusal = adopted.refusalOfWrites(for: session),
+                refusal.willPass
+            {
+                return performUnlessWriting(command, arguments, session, refusal)
+            }
+            return performAdmitted(command, arguments, firstKey, session, replyMark: mark)
         case .postpone(let reason): return .postponed(reason)
         case .refuse(let refusal) where refusal.kind == .redirection:
             redirect(command, session, refusal.text)
             return endRefusedCommand(session, replyMark: mark)
-        case .refuse(let refusal):
-            return session.router?.retries(command, after: refusal) == true
-                ? .elsewhere : refuse(command, session, refusal.text)
+        case .refuse(let refusal): return refuseUnlessRetried(command, session, refusal)
         }
     }
 
@@ -77,6 +79,26 @@ extension Executor {
         noteReplyWithoutData(to: command)
         redirect(command, session, refusal.text)
         return .answered
+    }
+
+    private func refuseUnlessRetried(_ command: Command, _ session: Session, _ refusal: CommandRefusal) -> Interruption?
+    {
+        session.router?.retries(command, after: refusal) == true ? .elsewhere : refuse(command, session, refusal.text)
+    }
+
+    /// Runs scripts that turn out only to read. The others are refused like any write, so that their router tries again.
+    @inline(never)
+    private func performUnlessWriting(
+        _ command: Command,
+        _ arguments: Arguments,
+        _ session: Session,
+        _ refusal: CommandRefusal
+    ) -> Interruption? {
+        var interruption: Interruption?
+        let hasRun = admission.runRefusingWrites(with: refusal, for: session) {
+            interruption = performAdmitted(command, arguments, .none, session, replyMark: reply.mark)
+        }
+        return hasRun ? interruption : refuseUnlessRetried(command, session, refusal)
     }
 
     private func performUnlocked(_ command: Command, _ arguments: Arguments, _ session: Session) -> Interruption? {

@@ -30,6 +30,11 @@ extension Executor {
     /// Runs the queued commands from `start` on. Stops after a command whose effect another thread carries out,
     /// such as MIGRATE or REPLICAOF, because the next commands may depend on it.
     private func runQueue(_ transaction: Transaction, from start: Int, _ session: Session) {
+        if transaction.flags.contains(.runsScript), frame.limits == nil {
+            return admission.withFixedLimits(for: session, isOutOfMemory: isOutOfMemory) {
+                runQueue(transaction, from: start, session)
+            }
+        }
         frame.enterTransaction()
         let exec = session.lastCommand
         defer {

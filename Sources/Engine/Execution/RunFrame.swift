@@ -1,5 +1,7 @@
 // The state of one session's run of commands. A stalled worker sets it aside as a whole while it serves other sessions.
 
+internal import ApusCluster
+
 /// Thread: the worker's.
 struct RunFrame {
     /// The part of the frame that a script replaces while it runs.
@@ -25,6 +27,10 @@ struct RunFrame {
     var dataUse = DataUse.none
     /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
     var scriptedSlot: Int?
+    /// Set while a transaction with scripts runs.
+    var limits: WriteLimits?
+    /// Set while published messages must wait, because their commands may be repeated.
+    var heldMessages: [(publication: Publication, isSharded: Bool)]?
     /// Set while commands run on the keys of other shards.
     var overlay: (any KeyOverlay)?
     /// Whether another node has published the events of the running command.

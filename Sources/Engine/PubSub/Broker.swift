@@ -34,14 +34,25 @@ public final class Broker {
     /// - Returns: the number of receivers on this node.
     @discardableResult
     public func publish(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
+        var publication: Publication { Publication(channel: channel.array, message: message.array) }
+        if executor.frame.heldMessages != nil {
+            executor.frame.heldMessages?.append((publication, sharded))
+            return core.channels.receiverCount(of: channel, sharded: sharded)
+        }
         let count = deliver(message, to: channel, sharded: sharded)
         if core.isClusterEnabled {
-            executor.host.publishOnBus(Publication(channel: channel.array, message: message.array), sharded: sharded)
+            executor.host.publishOnBus(publication, sharded: sharded)
             if executor.host.isBusCongested { executor.workerObstacles.setCongested(true) }
         } else {
             call.propagateMessage(sharded ? "SPUBLISH" : "PUBLISH", channel, message)
         }
         return count
+    }
+
+    func publish(_ publication: Publication, sharded: Bool) {
+        publication.channel.withBytes { channel in
+            publication.message.withBytes { _ = publish($0, to: channel, sharded: sharded) }
+        }
     }
 
     /// Publishes a message on this node only. Returns the number of receivers.

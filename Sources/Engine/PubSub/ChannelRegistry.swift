@@ -139,10 +139,7 @@ public final class ChannelRegistry: Sendable {
     ) -> Int {
         guard !isEmpty else { return 0 }
         let (found, number) = state.withLock { state in
-            var found: [Channel] = []
-            let name = HashableBytes(channel)
-            if let channel = sharded ? state.shardChannels[name] : state.channels[name] { found.append(channel) }
-            if !sharded { state.patternIndex.forEachMatch(channel) { found.append($0) } }
+            let found = Self.matches(of: channel, sharded: sharded, in: &state)
             state.lastNumber += 1
             var receivers: [(channel: Channel, counts: [Int])] = []
             for channel in found { receivers.append((channel, channel.lists.map(\.count))) }
@@ -177,6 +174,21 @@ public final class ChannelRegistry: Sendable {
             }
         }
         return receiverCount
+    }
+
+    /// Returns the result that `publish` would have.
+    func receiverCount(of channel: Bytes, sharded: Bool) -> Int {
+        state.withLock {
+            Self.matches(of: channel, sharded: sharded, in: &$0).flatMap(\.lists).reduce(0) { $0 + $1.count }
+        }
+    }
+
+    private static func matches(of channel: Bytes, sharded: Bool, in state: inout State) -> [Channel] {
+        var found: [Channel] = []
+        let name = HashableBytes(channel)
+        if let channel = sharded ? state.shardChannels[name] : state.channels[name] { found.append(channel) }
+        if !sharded { state.patternIndex.forEachMatch(channel) { found.append($0) } }
+        return found
     }
 
     private static func frame(_ message: Bytes, of channel: Bytes, for receiver: Channel) -> PushedFrame {

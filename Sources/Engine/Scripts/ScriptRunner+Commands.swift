@@ -126,9 +126,15 @@ extension ScriptRunner: ScriptHost {
             return isOffered && (map.servesHere(slot) || !command.reachesBeyondKeys(arguments))
                 ? nil : Self.otherShardText
         }
+        // The gateway has found the declared keys here, also those of a slot that moves key by key.
+        if session.isRouted, !isOneSlot || !map.servesHere(slot),
+            hasOnlyKeys(command, arguments, declaredBy: present, orServedUnder: map)
+        {
+            return nil
+        }
         // The script was admitted for its own slot. But keys of a migrating slot may have left, and a cluster that is
         // down allows only reads.
-        let mustFinish = present.hasWritten && map.health == .fail
+        let mustFinish = (present.hasWritten || session.isRouted && executor.frame.limits != nil) && map.health == .fail
         let isAdmitted =
             isOwnSlot && (map.servesHere(slot) || !map.isMine(slot) || mustFinish)
             || mustFinish && executor.allowsCrossSlot
@@ -140,6 +146,26 @@ extension ScriptRunner: ScriptHost {
             return nil
         }
         return "ERR Script attempted to access keys that do not hash to the same slot"
+    }
+
+    private func hasOnlyKeys(
+        _ command: Command,
+        _ arguments: Arguments,
+        declaredBy present: Run,
+        orServedUnder map: SlotMap
+    ) -> Bool {
+        guard map.health == .ok, !command.reachesBeyondKeys(arguments) else { return false }
+        let declared =
+            declaredKeys
+            ?? Set(present.command.allKeyPositions(in: present.arguments).map { HashableBytes(present.arguments[$0]) })
+        declaredKeys = declared
+        var hasOthers = false
+        command.forEachKey(in: arguments, selected: executor.call.database, databaseCount: executor.call.databaseCount)
+        { position, database in
+            let isDeclared = database == present.database && declared.contains(HashableBytes(arguments[position]))
+            if !isDeclared, !map.servesHere(hashSlot(of: arguments[position])) { hasOthers = true }
+        }
+        return !hasOthers
     }
 
     private static let otherShardText =

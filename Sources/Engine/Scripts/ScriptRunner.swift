@@ -17,6 +17,8 @@ final class ScriptRunner {
         /// The command that has started the script. The command table keeps it alive.
         @safe unowned(unsafe) let command: Command
         let arguments: Arguments
+        /// The database of the declared keys.
+        let database: Int
         let isReadOnly: Bool
         /// Whether commands that need memory are refused until the first write.
         let isOutOfMemory: Bool
@@ -33,6 +35,8 @@ final class ScriptRunner {
     private(set) var script: Script?
     /// The slots of the running script's declared keys, once it has used another than the first.
     var declaredSlots: Set<Int>?
+    /// The declared keys themselves, once a command has needed them.
+    var declaredKeys: Set<HashableBytes>?
     /// The running script, once it has exceeded `busy-reply-threshold`.
     private(set) var slow: SlowScript?
     /// Holds the client's replies while a script runs, because the script's commands write to the executor's buffer.
@@ -127,9 +131,10 @@ final class ScriptRunner {
             flags: script.flags,
             command: command,
             arguments: arguments,
+            database: call.database,
             isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
             isOutOfMemory: script.flags == nil
-                && (executor.isOutOfMemory || executor.frame.overlay?.isOutOfMemory == true),
+                && executor.frame.limits?.isOutOfMemory ?? executor.isOutOfMemory,
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
         )
         slowFrom = executor.meter.lastReading &+ executor.settings.busyTicks
@@ -143,6 +148,7 @@ final class ScriptRunner {
         if let slot = run?.slot { executor.frame.scriptedSlot = slot }
         (run, self.script, slow) = (nil, nil, nil)
         if declaredSlots != nil { declaredSlots = nil }
+        if declaredKeys != nil { declaredKeys = nil }
         if isCounted {
             executor.meter.countFailure(of: command.index)
             executor.reply.hasNewError = false

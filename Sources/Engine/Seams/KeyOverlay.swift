@@ -6,9 +6,6 @@ package import ApusProtocol
 
 /// Thread: the worker's, between `ShardAccess.beginOverlay` and `endOverlay`.
 package protocol KeyOverlay: AnyObject {
-    /// Whether an owner of the keys has no memory left.
-    var isOutOfMemory: Bool { get }
-
     /// Whether a script may use the key.
     func offers(_ name: KeyName, under map: SlotMap) -> Bool
     /// Whether the owner of the key publishes its events.

@@ -53,6 +53,16 @@ extension ShardAccess {
         select(database)
     }
 
+    /// Lets the scripts of `body` see the present state of the node, and that of the memory at their admission.
+    package func withFixedLimits(for session: Session, isOutOfMemory: Bool, _ body: () -> Void) {
+        executor.admission.withFixedLimits(for: session, isOutOfMemory: isOutOfMemory, body)
+    }
+
+    /// Returns false, and leaves no trace, if a script of `body` tries to write.
+    package func runRefusingWrites(with refusal: CommandRefusal, for session: Session, _ body: () -> Void) -> Bool {
+        executor.admission.runRefusingWrites(with: refusal, for: session, body)
+    }
+
     /// Applies a change that another node has recorded, within `run`. It has no reply.
     ///
     /// - Parameter isQuiet: whether that node has published its events.

@@ -29,6 +29,10 @@ package struct ShardAccess {
     /// Why this node cannot speak for its shard; nil if it can.
     package var authorityRefusal: CommandRefusal? { executor.adopted.authorityRefusal }
 
+    package func refusalOfWrites(for session: Session) -> CommandRefusal? {
+        executor.adopted.refusalOfWrites(for: session)
+    }
+
     /// Adopts changed conditions.
     package func confirmConditions() { executor.confirmConditions() }
 

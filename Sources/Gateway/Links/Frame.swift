@@ -12,8 +12,9 @@ struct Frame {
         case data = 1
         /// Ends a stream. The owner adds a `CloseReason`.
         case close
+        /// The first one of an entry node has its `LinkVersion`, if the owner has announced one.
         case ping
-        /// Also the first frame of the owner, with which it accepts the link.
+        /// Also the first frame of the owner, with which it accepts the link and announces its `LinkVersion`.
         case pong
 
         // The entry node sends the next ones only while the stream owes no reply, so they apply at once.
@@ -87,4 +88,17 @@ package enum CloseReason: Equatable {
         default: self = .lost(reason: text)
         }
     }
+}
+
+/// The frames and fields that one end of a link understands. The other end sends no others.
+enum LinkVersion: UInt8 {
+    /// Apus 1.1, which announces nothing.
+    case first
+    /// Adds the frames `hangUp` and `publish`, and `Step.Decide.Options`.
+    case second
+
+    static let announcement = [second.rawValue]
+
+    /// A later version understands all of this one.
+    init(announced payload: Bytes) { self = payload.isEmpty ? .first : LinkVersion(rawValue: payload[0]) ?? .second }
 }

@@ -18,6 +18,8 @@ final class IncomingLink {
     /// Whether the entry node runs on this machine.
     let isLocal: Bool
     private(set) var isClosed = false
+    /// That of the entry node. It stays `first` if that is this worker.
+    private(set) var version = LinkVersion.first
 
     @safe private unowned(unsafe) let gateway: Gateway
     private let isTrusted: () -> Bool
@@ -40,7 +42,7 @@ final class IncomingLink {
         self.isLocal = isLocal
         heardAt = gateway.now
         trustedAt = gateway.now
-        multiplexer.send(.pong)
+        multiplexer.send(.pong, LinkVersion.announcement)
     }
 
     var remoteSessionCount: Int { remoteSessions.count }
@@ -99,7 +101,9 @@ final class IncomingLink {
         case .unwatch: remote?.session.map(gateway.executor.unwatch)
         case .script: if remote != nil { gateway.executor.core.scripts.remember(frame.payload) }
         case .close: remoteSessions.removeValue(forKey: frame.stream)?.detach().map(gateway.host.close)
-        case .ping: if !multiplexer.isFull { multiplexer.send(.pong) }
+        case .ping:
+            if !frame.payload.isEmpty { version = LinkVersion(announced: frame.payload) }
+            if !multiplexer.isFull { multiplexer.send(.pong) }
         case .pong: break
         }
     }

@@ -34,6 +34,8 @@ final class OutgoingLink {
     private(set) var hasFailed = false
     /// Whether the node has had slots, and has lost all of them.
     var isReplaced = false
+    /// That of the owner, while the link is open.
+    private(set) var version = LinkVersion.second
 
     @safe private unowned(unsafe) let gateway: Gateway
     private var state = State.closed(until: 0)
@@ -189,6 +191,8 @@ final class OutgoingLink {
         case .close: streams.removeValue(forKey: frame.stream)?.didEnd(CloseReason(frame.payload))
         case .pong:
             guard case .opening(let multiplexer, _) = state else { break }
+            version = LinkVersion(announced: frame.payload)
+            if version != .first { multiplexer.send(.ping, LinkVersion.announcement) }
             state = .open(multiplexer)
             hasFailed = false
             failureCount = 0

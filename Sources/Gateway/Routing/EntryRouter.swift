@@ -24,7 +24,9 @@ final class EntryRouter: SessionRouter {
         // A remote session can fail a write that lacks its quorum, and repeat a read. A client would lose its
         // connection.
         func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
-            !shard.hasWriteQuorum && shard.servesKeys(of: command, arguments)
+            // It can also send a transaction again whose script has met a refusal.
+            let mayBeRefused = command.flags.contains(.runsScript) && shard.refusalOfWrites(for: session) != nil
+            return !shard.hasWriteQuorum && !mayBeRefused && shard.servesKeys(of: command, arguments)
         }
         switch command.routing {
         case .local: return true

@@ -16,6 +16,7 @@ struct Attempt {
         /// Whether the shards are prepared one by one, in the order of their nodes, and may be waited for.
         var isOrdered: Bool
         var timeoutMilliseconds: Int
+        var options: Step.Decide.Options
     }
 
     let id: TransactionID
@@ -106,6 +107,10 @@ struct Attempt {
         if let obstacle = transport.obstacle(to: home.node) {
             return abort(.later(obstacle.reason, isError: false), of: 0, transport)
         }
+        let takesOptions = transport.takesOptions(home.node)
+        guard takesOptions || !strategy.options.contains(.forbidsWrites) else {
+            return abort(.refused("ERR The home cannot keep a script from writing"), of: 0, transport)
+        }
         var subtransaction = home.subtransaction
         subtransaction.transfers = votes.flatMap(\.vote.transfers)
         let request = Step.Decide(
@@ -116,7 +121,8 @@ struct Attempt {
             validUntil: votes.map(\.vote.validUntil).min() ?? .max,
             isOutOfMemory: votes.contains(where: \.vote.isOutOfMemory),
             copyByteLimit: copyByteLimit - byteCount,
-            subtransaction: subtransaction
+            subtransaction: subtransaction,
+            options: takesOptions ? strategy.options : []
         )
         transport.send(.decide(request), to: home.node)
         isDeciding = true

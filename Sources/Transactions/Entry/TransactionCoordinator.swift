@@ -14,6 +14,9 @@ public final class TransactionCoordinator {
         case ended(TransactionOutcome)
     }
 
+    /// Scripts that only read must run although a shard refuses writes. One attempt as a read shows whether they do.
+    private enum ReadTrial { case impossible, possible, running }
+
     /// A read locks its keys after so many conflicts.
     private static let optimisticLimit = 2
     private static let firstTimeoutMilliseconds = 1000
@@ -23,12 +26,16 @@ public final class TransactionCoordinator {
 
     private let request: TransactionRequest
     private let context: CoordinatorContext
-    private let writes: Bool
+    private let flags: CommandFlags
+    private var writes: Bool
+    private var readTrial: ReadTrial
     private var start: Int64
     private var phase = Phase.pausing(until: .min)
     private var attempt: Attempt?
     private var committing: CommitPhase?
     private var homeReplies: [UInt8] = []
+    /// The outcome if the time ends before the next answer.
+    private var lastFailure: TransactionOutcome?
     private var hints = RetryHints()
     private var conflictCount = 0
     private var pauseCount = 0
@@ -37,7 +44,9 @@ public final class TransactionCoordinator {
     public init(_ request: TransactionRequest, _ context: CoordinatorContext, at now: Int64) {
         self.request = request
         self.context = context
+        flags = request.flags
         writes = request.writes
+        readTrial = writes && flags.isDisjoint(with: [.write, .admin]) ? .possible : .impossible
         start = now
     }
 
@@ -98,14 +107,17 @@ public final class TransactionCoordinator {
     }
 
     private func strategy(for layout: TransactionLayout) -> Attempt.Strategy {
-        // A watch cannot cover a whole shard.
+        // A watch cannot cover a whole shard, and a trial must not publish twice.
         let isOptimistic =
-            !writes && conflictCount < Self.optimisticLimit
+            !writes && readTrial != .running && conflictCount < Self.optimisticLimit
             && layout.parts.allSatisfy { $0.subtransaction.expectedSlots == nil }
+        var options: Step.Decide.Options = readTrial == .running ? .forbidsWrites : []
+        if flags.isSuperset(of: [.runsScript, .denyoom]) { options.insert(.needsMemory) }
         return Attempt.Strategy(
             mode: writes ? .durable : isOptimistic ? .optimistic : .volatile,
             isOrdered: !isOptimistic && conflictCount > 0,
-            timeoutMilliseconds: timeoutMilliseconds
+            timeoutMilliseconds: timeoutMilliseconds,
+            options: options
         )
     }
 
@@ -138,7 +150,7 @@ public final class TransactionCoordinator {
                 retry(after: answer, of: node, isOfHome: part == 0, transport)
             }
         case .unknown(let reason):
-            if writes { phase = .ended(.unknown(reason: reason)) } else { pause(because: reason, transport) }
+            if request.writes { phase = .ended(.unknown(reason: reason)) } else { pause(because: reason, transport) }
         }
         return true
     }
@@ -149,7 +161,9 @@ public final class TransactionCoordinator {
             return false
         }
         disconnect()
-        phase = .ended(.timeout(reason: "a shard is paused, or another transaction has reserved its keys"))
+        phase = .ended(
+            lastFailure ?? .timeout(reason: "a shard is paused, or another transaction has reserved its keys")
+        )
         return true
     }
 
@@ -161,7 +175,9 @@ public final class TransactionCoordinator {
     ) {
         context.retryCount += 1
         phase =
-            transport.now < deadline ? .pausing(until: .min) : .ended(.timeout(reason: "its keys are in use or moving"))
+            transport.now < deadline
+            ? .pausing(until: .min) : .ended(lastFailure ?? .timeout(reason: "its keys are in use or moving"))
+        guard !changeTrial(after: answer) else { return }
         switch answer {
         case .conflict: conflictCount += 1
         case .term(let term): context.terms[node] = term
@@ -189,10 +205,23 @@ public final class TransactionCoordinator {
         }
     }
 
-    private func pause(because reason: String, isError: Bool = false, _ transport: some TransactionTransport) {
-        guard transport.now - start < context.timeoutMilliseconds else {
-            return phase = .ended(isError ? .refused(reason) : .timeout(reason: reason))
+    /// Returns whether the answer begins or ends the attempt as a read.
+    private func changeTrial(after answer: StepAnswer) -> Bool {
+        switch (readTrial, answer) {
+        case (.possible, .refused(let error)), (.possible, .later(let error, isError: true)):
+            guard [.tooFewReplicas, .failingDisk].contains(ErrorKind(error)) else { return false }
+            readTrial = .running
+        case (.running, .refused), (.running, .later(_, isError: true)): readTrial = .impossible
+        default: return false
         }
+        writes = readTrial != .running
+        return true
+    }
+
+    private func pause(because reason: String, isError: Bool = false, _ transport: some TransactionTransport) {
+        let failure: TransactionOutcome = isError ? .refused(reason) : .timeout(reason: reason)
+        guard transport.now - start < context.timeoutMilliseconds else { return phase = .ended(failure) }
+        lastFailure = deadline - transport.now < Self.leastMilliseconds / 2 ? failure : nil
         phase = .pausing(until: transport.now + min(Self.longestPause, 1 << min(pauseCount, 6)))
         pauseCount += 1
     }

@@ -18,6 +18,8 @@ public struct TransactionRequest {
     }
 
     public var writes: Bool { commands.contains { $0.command.mayChangeAnything } }
+    /// The flags of all commands together.
+    var flags: CommandFlags { commands.reduce([]) { $0.union($1.command.flags) } }
 }
 
 public enum TransactionOutcome {

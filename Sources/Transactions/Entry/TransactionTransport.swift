@@ -11,6 +11,8 @@ public protocol TransactionTransport: AnyObject {
 
     /// Returns why `send` must not be called for a node now.
     func obstacle(to node: NodeID) -> LinkFailure?
+    /// Whether a node without an obstacle has announced that it reads `Step.Decide.Options`.
+    func takesOptions(_ node: NodeID) -> Bool
     /// The node must owe no answer, unless the step has none. A node that was disconnected gets no such step.
     func send(_ step: Step, to node: NodeID)
     /// Returns the result of the last step that has an answer; nil if it is still on its way.

@@ -41,6 +41,16 @@ public enum Step: Sendable {
     }
 
     public struct Decide: Sendable {
+        /// The facts about the whole transaction that its scripts depend on.
+        struct Options: OptionSet {
+            let rawValue: Int
+
+            /// A command of some shard is refused if memory is short.
+            static let needsMemory = Options(rawValue: 1)
+            /// A shard refuses writes, so the participants have prepared a read. The step fails if a script tries to write.
+            static let forbidsWrites = Options(rawValue: 2)
+        }
+
         public let id: TransactionID
         /// Nil if no participant has an intent, so that the home keeps no decision.
         public let term: HomeTerm?
@@ -53,6 +63,7 @@ public enum Step: Sendable {
         /// The limit for the exports of the subtransaction.
         public let copyByteLimit: Int
         public let subtransaction: Subtransaction
+        var options: Options = []
     }
 
     public struct Commit: Sendable {
@@ -177,6 +188,7 @@ extension Step.Decide: WireValue {
         isOutOfMemory = try reader.flag()
         copyByteLimit = try reader.number()
         subtransaction = try reader.value()
+        if !reader.isAtEnd { options = Options(rawValue: try reader.number()) }
     }
 
     func write(to writer: inout WireWriter) {
@@ -188,6 +200,7 @@ extension Step.Decide: WireValue {
         writer.flag(isOutOfMemory)
         writer.number(copyByteLimit)
         writer.value(subtransaction)
+        if !options.isEmpty { writer.number(options.rawValue) }
     }
 }
 

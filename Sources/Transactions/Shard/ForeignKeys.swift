@@ -11,7 +11,6 @@ internal import ApusPersistence
 internal import ApusProtocol
 
 final class ForeignKeys: KeyOverlay {
-    let isOutOfMemory: Bool
     /// The place of the running command in the transaction.
     var commandIndex = 0
     private(set) var writeSets: [CommitDecision.WriteSet]
@@ -27,7 +26,6 @@ final class ForeignKeys: KeyOverlay {
     init(_ request: Step.Decide, ownKeys: [KeyName], _ shard: ShardAccess) {
         self.shard = shard
         transfers = Dictionary(request.subtransaction.transfers.map { ($0.key, $0) }) { first, _ in first }
-        isOutOfMemory = request.isOutOfMemory
         writeSets = request.participants.map(CommitDecision.WriteSet.init)
         self.ownKeys = ownKeys
         placeholder = Array("\0borrowed by \(request.id)".utf8)

@@ -9,7 +9,13 @@ internal import ApusProtocol
 extension Participant {
     func decide(_ request: Step.Decide) throws(StepError) -> StepAnswer {
         let work = try ShardWork(request.subtransaction, isHome: true, session, shard)
-        let map = try admit(work, logs: request.term != nil, isOtherFull: request.isOutOfMemory)
+        var flags: CommandFlags = request.term == nil ? [] : .write
+        // One server would refuse the whole, and not only the script.
+        if request.options.contains(.needsMemory), work.flags.isSuperset(of: [.runsScript, .mayReplicate]) {
+            flags.insert(.denyoom)
+        }
+        let map = try admit(work, adding: flags, isOtherFull: request.isOutOfMemory)
+        let isOutOfMemory = request.isOutOfMemory || shard.isOutOfMemory
         // The partitions stay locked, so no one can use the keys before the commands do.
         if table.isActive, table.release(request.id, at: shard.now) { shard.keysDidBecomeFree() }
         try waitForLocks(of: work, waits: request.waits)
@@ -30,9 +36,7 @@ extension Participant {
             return refusal
         }
         let time = shard.unixTime
-        shard.run(work.statements, for: session) { next in
-            if let next { foreignKeys?.commandIndex = request.subtransaction.commands[next].index }
-        }
+        try run(work, for: request, on: foreignKeys, isOutOfMemory: isOutOfMemory)
         let writeSets = foreignKeys?.writeSets ?? request.participants.map(CommitDecision.WriteSet.init)
         let decision = CommitDecision(
             request.id,
@@ -45,6 +49,26 @@ extension Participant {
         shard.recordChanges()
         table.keep(decision, at: shard.now)
         return .decided(decision)
+    }
+
+    /// Throws only for a request without a term, which binds no participant.
+    private func run(_ work: ShardWork, for request: Step.Decide, on foreignKeys: ForeignKeys?, isOutOfMemory: Bool)
+        throws(StepError)
+    {
+        func runCommands() {
+            shard.run(work.statements, for: session) { next in
+                if let next { foreignKeys?.commandIndex = request.subtransaction.commands[next].index }
+            }
+        }
+        let refusal =
+            request.options.contains(.forbidsWrites)
+            ? CommandRefusal(.wrongContext, "ERR Another shard refuses writes") : shard.refusalOfWrites(for: session)
+        guard let refusal, request.term == nil else {
+            return shard.withFixedLimits(for: session, isOutOfMemory: isOutOfMemory, runCommands)
+        }
+        guard !work.flags.contains(.write), shard.runRefusingWrites(with: refusal, for: session, runCommands) else {
+            throw .refused(refusal)
+        }
     }
 
     func resolve(_ id: TransactionID, homeSlot: Int) throws(StepError) -> StepAnswer {

@@ -10,7 +10,8 @@ extension Participant {
     func prepare(_ request: Step.Prepare) throws(StepError) -> StepAnswer {
         endReadSet()
         let work = try ShardWork(request.subtransaction, isHome: request.isHome, session, shard)
-        let map = try admit(work, logs: request.mode == .durable)
+        // An intent is a write, and the home may change any key that it gets.
+        let map = try admit(work, adding: request.mode == .durable ? .write : [])
         // These look-ups remove expired keys, which the locks would keep.
         try checkWatches(of: request.subtransaction)
         let transfers = request.isHome ? [] : request.subtransaction.transfers

@@ -91,9 +91,11 @@ package final class Participant {
     // MARK: A subtransaction
 
     /// Locks the partitions of a subtransaction, and checks that its commands may run here now.
-    func admit(_ work: ShardWork, logs: Bool, isOtherFull: Bool = false) throws(StepError) -> SlotMap {
+    func admit(_ work: ShardWork, adding flags: CommandFlags = [], isOtherFull: Bool = false) throws(StepError)
+        -> SlotMap
+    {
         let verdict = try shard.admit(
-            work.part(logs: logs),
+            work.part(adding: flags),
             in: work.partitions,
             for: session,
             isOtherFull: isOtherFull

@@ -26,7 +26,7 @@ extension Participant {
         var isOwner: Bool { shard.authorityRefusal == nil && shard.slotMap === readSet.map }
         try lock(readSet.work.partitions)
         if isOwner {
-            _ = try admit(readSet.work, logs: false)
+            _ = try admit(readSet.work)
             try waitForLocks(of: readSet.work)
         }
         let isIntact = isOwner && shard.isIntact(readSet.watch)

@@ -13,7 +13,8 @@ struct ShardWork {
     private(set) var locks = LockSet()
     private(set) var partitions = PartitionSet.none
     private let remoteStatements: [Statement]
-    private var flags: CommandFlags = []
+    /// Those of all commands together.
+    private(set) var flags: CommandFlags = []
 
     /// - Parameter isHome: whether the transfers are the keys of other shards.
     init(_ subtransaction: Subtransaction, isHome: Bool, _ session: Session, _ shard: ShardAccess) throws(StepError) {
@@ -37,14 +38,9 @@ struct ShardWork {
 
     /// Returns the work as `Admission` needs it.
     ///
-    /// - Parameter logs: whether the step writes a record, which a pause of writes must hold back.
-    func part(logs: Bool) -> TransactionPart {
-        TransactionPart(
-            statements,
-            remote: remoteStatements,
-            keys: keys,
-            flags: logs ? flags.union(.mayReplicate) : flags
-        )
+    /// - Parameter added: the flags that the whole transaction adds to those of these commands.
+    func part(adding added: CommandFlags) -> TransactionPart {
+        TransactionPart(statements, remote: remoteStatements, keys: keys, flags: flags.union(added))
     }
 
     private mutating func add(_ statement: Statement, except foreign: Set<KeyName>, _ shard: ShardAccess) {
