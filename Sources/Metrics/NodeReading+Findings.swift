@@ -5,6 +5,7 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusServer
 internal import ApusStorage
+internal import ApusTransactions
 
 extension NodeReading {
     var findings: [FindingKind] {
@@ -31,6 +32,7 @@ extension NodeReading {
             (.forgottenNode, isForgotten),
             (.clusterDown, isClusterUp == false && !isForgotten),
             (.undecidedHandOver, cluster?.outlook.awaitsHandOver == true),
+            (.stuckTransaction, transactions.hasStuckKeys && !isForgotten),
             (.noReplica, cluster?.outlook.lacksReplica == true),
             (.noElectableReplica, cluster?.outlook.lacksCandidate == true),
             (.tooFewVoters, cluster?.outlook.lacksVoters == true),

@@ -73,6 +73,12 @@ struct NodeCheck {
                 "could not apply a change of its primary, so its data differ.",
                 "Its log names the change. Remove the cause, such as a lower limit or an older version, and restart it."
             )
+        case .stuckTransaction:
+            (
+                "holds commands back, because a transaction across shards has locked keys and does not end.",
+                "\(address.clientCall("CLUSTER", "TRANSACTIONS")) names the slot that it waits for. That slot and this "
+                    + "shard each need a primary that takes writes, with its disk and its write quorum."
+            )
         case .forgottenNode:
             (
                 "refuses commands (CLUSTERDOWN), because the cluster has forgotten it.",

@@ -24,6 +24,7 @@ package enum FindingKind: String, Sendable, Encodable {
     case forgottenNode = "forgotten-node"
     case clusterDown = "cluster-down"
     case undecidedHandOver = "undecided-handover"
+    case stuckTransaction = "stuck-transaction"
     case noReplica = "no-replica"
     case noElectableReplica = "no-electable-replica"
     case tooFewVoters = "too-few-voters"
@@ -46,7 +47,7 @@ package enum FindingKind: String, Sendable, Encodable {
         switch self {
         case .failingDisk, .outOfMemory, .tooFewReplicas, .loading, .slowScript, .paused, .tooManyClients,
             .staleReplica, .divergedReplica, .forgottenNode, .clusterDown, .undecidedHandOver, .unreachableNode,
-            .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode:
+            .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction:
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked:

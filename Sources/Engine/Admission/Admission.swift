@@ -40,7 +40,7 @@ struct Admission {
         if let refusal = memoryRefusal(of: work) { return .refuse(refusal) }
         let verdict = executor.adopted.verdict(on: work, at: executor.now, followsRedis70: executor.followsRedis70)
         guard case .run = verdict else { return verdict }
-        return postponement(of: work).map(Verdict.postpone) ?? .run
+        return verdictBesideOtherWork(on: work)
     }
 
     /// Whether other work has a key of a command that cannot queue for it, such as a blocked one that is tried again.
@@ -114,22 +114,23 @@ struct Admission {
         return refusal
     }
 
-    // MARK: Delays
+    // MARK: Other work
 
-    private func postponement(of work: WorkUnit) -> Postponement? {
+    private func verdictBesideOtherWork(on work: WorkUnit) -> Verdict {
         let (obstacles, core) = (executor.obstacles, executor.core)
-        if obstacles.contains(.congested), executor.broker.waitsForSubscribers(work.flags) { return .busy }
-        guard !work.isQueued else { return nil }
+        if obstacles.contains(.congested), executor.broker.waitsForSubscribers(work.flags) { return .postpone(.busy) }
+        guard !work.isQueued else { return .run }
         if obstacles.contains(.inTransit), executor.waitsForTransit(work) {
             core.workspaces.noteWaitingCommand()
             // A command that pauses long commands must renew the pause until it runs.
-            return core.workspaces.arePaused(at: executor.now) ? .busy : .conditions
+            return .postpone(core.workspaces.arePaused(at: executor.now) ? .busy : .conditions)
         }
         if obstacles.contains(.guarded) {
             for keyGuard in core.keyGuards {
-                if let reason = keyGuard.postponement(for: work, ShardAccess(executor)) { return reason }
+                let verdict = keyGuard.verdict(on: work, ShardAccess(executor))
+                guard case .run = verdict else { return verdict }
             }
         }
-        return obstacles.contains(.inSnapshot) && executor.waitsForSnapshot(work) ? .busy : nil
+        return obstacles.contains(.inSnapshot) && executor.waitsForSnapshot(work) ? .postpone(.busy) : .run
     }
 }

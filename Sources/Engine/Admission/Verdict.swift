@@ -26,7 +26,7 @@ package struct CommandRefusal: Equatable, Sendable {
         case clusterDown
         /// The text names the node that the client must ask.
         case redirection
-        /// Other work has a key, and this work cannot wait for it.
+        /// Other work has a key, and this work cannot wait for it, or no longer.
         case keysInUse
     }
 

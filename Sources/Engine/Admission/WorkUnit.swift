@@ -29,6 +29,11 @@ package struct WorkUnit {
     /// The flags of all commands together.
     var flags: CommandFlags { if case .part(let part) = kind { part.flags } else { session.flags(of: command) } }
 
+    /// The keys on which the work depends, even if no command names them.
+    package var otherKeys: [KeyName] {
+        if case .part(let part) = kind { part.keys } else { command.runsTransaction ? Array(session.watchedKeys) : [] }
+    }
+
     /// Whether the request only joins the session's MULTI.
     var isQueued: Bool {
         guard case .request = kind else { return false }

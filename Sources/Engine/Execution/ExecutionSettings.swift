@@ -63,6 +63,8 @@ public struct ExecutionSettings {
     let latencyMonitorMilliseconds: Int64
     /// After this many ticks, a script is slow.
     let busyTicks: UInt64
+    /// How long a command waits for a locked key. Even a healthy transaction needs a moment.
+    let lockTimeoutMilliseconds: Int64
     let scriptByteLimit: Int
     let redisVersion: String
 
@@ -103,6 +105,7 @@ public struct ExecutionSettings {
             .map { ticks.ticks(microseconds: $0) } ?? .max / 2
         let busyMilliseconds = min(Int64(configuration.busyReplyThresholdMilliseconds), .max / 1000)
         busyTicks = busyMilliseconds == 0 ? .max / 2 : min(.max / 2, ticks.ticks(microseconds: busyMilliseconds * 1000))
+        lockTimeoutMilliseconds = max(1000, Int64(configuration.gateway.timeoutMilliseconds))
         scriptByteLimit = configuration.scriptMemoryLimit
         var thresholds: [Int64] = []
         if slowlogMicroseconds >= 0 { thresholds.append(slowlogMicroseconds) }

@@ -118,6 +118,7 @@ extension Executor {
         replyMark mark: Int
     ) -> Interruption? {
         let obstacles = session.obstacles.union(obstacles)
+        frame.waitStart = nil
         let wasAsking = obstacles.contains(.asking)
         let interruption = slotMeter.countingForSlot(command, arguments, session) {
             // Without obstacles, the admission is too short to matter.

@@ -24,6 +24,8 @@ struct RunFrame {
     /// The offset of the running command's reply.
     private(set) var replyStart = 0
     private(set) var hasRecorded = false
+    /// Since when the session has waited without running a command, in steady milliseconds.
+    var waitStart: Int64?
     var dataUse = DataUse.none
     /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
     var scriptedSlot: Int?
@@ -45,8 +47,8 @@ struct RunFrame {
 
     mutating func beginRun(of session: Session) {
         self.session = session
-        hasRecorded = false
-        dataUse = .none
+        waitStart = session.postponedSince.take()
+        forgetRun()
     }
 
     /// Continues the work of a suspended session, outside of a run.

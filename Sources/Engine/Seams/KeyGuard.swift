@@ -8,8 +8,8 @@ package import ApusProtocol
 package protocol KeyGuard: AnyObject, Sendable {
     init(_ context: KeyGuardContext)
 
-    /// Returns why work cannot begin yet. After `conditions`, the guard resumes the session when its turn has come.
-    func postponement(for work: WorkUnit, _ shard: ShardAccess) -> Postponement?
+    /// After `Postponement.lock`, the guard must resume the session, at the latest at `ShardAccess.lockDeadline`.
+    func verdict(on work: WorkUnit, _ shard: ShardAccess) -> Verdict
     /// Answers for a command that takes no place in a queue.
     func withholdsKeys(of command: Command, _ arguments: Arguments, _ shard: ShardAccess) -> Bool
     /// Applies what `ShardAccess.log` has written to the primary's stream or a file. Returns false for other bytes.

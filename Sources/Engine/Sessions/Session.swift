@@ -69,6 +69,8 @@ open class Session {
     public internal(set) final var mayGetPushes = false
     /// The reason why the client waits; nil if it does not.
     public internal(set) final var suspension: Suspension?
+    /// When the next request first had to wait, in steady milliseconds.
+    final var postponedSince: Int64?
     /// The script of the command that is being admitted; nil if the command names none that exists.
     final var script: Script?
     /// How often the partitions of the client's next command were found busy.

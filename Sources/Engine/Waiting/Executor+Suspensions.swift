@@ -32,6 +32,8 @@ public enum Postponement: Sendable {
     case conditions
     /// As `conditions`, but the delay is a pause, which can be very long.
     case pause
+    /// As `pause`, but a `KeyGuard` withholds a key, and resumes the session itself.
+    case lock
 }
 
 extension Executor {
@@ -39,7 +41,9 @@ extension Executor {
     public func suspend(_ session: Session, for suspension: Suspension) {
         session.suspension = suspension
         switch suspension {
-        case .postponed(let reason): waitingRoom.postpone(session, for: reason)
+        case .postponed(let reason):
+            session.postponedSince = frame.waitStart ?? now
+            waitingRoom.postpone(session, for: reason)
         case .keys(let wait): register(wait)
         case .parts, .longCommand, .stalled, .forwarded: break  // The work that the session waits for refers to it.
         }
@@ -65,8 +69,8 @@ extension Executor {
 
     /// Lets a session try again whose turn has come.
     func resumePostponed(_ id: Int64) {
-        guard let session = host.session(id), case .postponed(.conditions) = session.suspension else { return }
-        waitingRoom.remove(session, postponedFor: .conditions)
+        guard let session = host.session(id), case .postponed(.lock) = session.suspension else { return }
+        waitingRoom.remove(session, postponedFor: .lock)
         resume(session)
     }
 

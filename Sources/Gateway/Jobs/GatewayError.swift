@@ -1,5 +1,7 @@
 // The errors that the entry node writes itself.
 
+internal import ApusTransactions
+
 enum GatewayError {
     /// The command needs several shards at once, which a limit or a member does not allow. It has not run.
     case unsupported(String)
@@ -13,7 +15,7 @@ enum GatewayError {
 
     var text: String {
         switch self {
-        case .timeout(let reason): "CLUSTERDOWN The command has not run within gateway-timeout: \(reason)"
+        case .timeout(let reason): TransactionTable.timeoutText + reason
         case .unavailable(let reason): "CLUSTERDOWN The command has not run: \(reason)"
         case .unknownOutcome(let reason):
             "ERR The outcome of the write is unknown. It may or may not have been applied: \(reason)"

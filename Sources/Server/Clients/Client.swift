@@ -121,7 +121,7 @@ package final class Client: Session {
     /// show it. A client that only waits for a partition does not count: its command has not begun, and begins soon.
     var isBlocked: Bool {
         switch suspension {
-        case .keys, .postponed(.conditions), .postponed(.pause): true
+        case .keys, .postponed(.conditions), .postponed(.pause), .postponed(.lock): true
         case .parts: waitsForConfirmation
         case .forwarded: waitsElsewhere
         case .postponed(.busy), .longCommand, .stalled, nil: false
@@ -140,7 +140,7 @@ package final class Client: Session {
         case .keys, .postponed(.pause), nil: held == nil
         case .parts: waitsForConfirmation || waitsOnlyForQuery
         case .forwarded: waitsElsewhere && held == nil
-        case .postponed(.busy), .postponed(.conditions), .longCommand, .stalled: false
+        case .postponed(.busy), .postponed(.conditions), .postponed(.lock), .longCommand, .stalled: false
         }
     }
 

@@ -69,6 +69,17 @@ struct LockQueue {
         if awaited.overlaps(locks) { callNext(at: now) }
     }
 
+    /// Takes waiters out of the queue, and makes them ask again.
+    mutating func dismiss(at now: Int64, where isDismissed: (LockSet) -> Bool) {
+        for request in queue where isDismissed(request.locks) {
+            waiters.remove(request.waiter)
+            awaited.remove(request.locks)
+            called.append(request.waiter)
+        }
+        queue.removeAll { [waiters] in !waiters.contains($0.waiter) }
+        callNext(at: now)
+    }
+
     mutating func dropAbsentWaiters(at now: Int64) {
         for request in queue where now - (request.calledAt ?? now) > Self.callMilliseconds {
             leave(request.waiter, at: now)

@@ -16,6 +16,11 @@ public struct LockSet: Equatable, Sendable {
 
     public init() {}
 
+    init(of work: WorkUnit, _ shard: ShardAccess) {
+        work.forEachCommand { add($0, $1, shard) }
+        for name in work.otherKeys { shard.withKey(name) { add($0) } }
+    }
+
     public var isEmpty: Bool { hashes.isEmpty && wholeSlots.isEmpty && !isEverything }
     /// The slots that are named. Each may appear several times.
     public var slots: [Int] { wholeSlots.isEmpty ? keySlots : keySlots + wholeSlots }

@@ -12,6 +12,8 @@ public struct PreparedTransaction: Sendable {
     let start: Int64
     /// When `Recovery` takes over.
     var dueTime: Int64
+    /// Whether it is among the `StuckLocks`.
+    var isStuck = false
 
     public init(_ intent: Intent, _ locks: LockSet, heldUnder: SlotMap?, at now: Int64, timeoutMilliseconds: Int) {
         self.intent = intent
@@ -20,4 +22,6 @@ public struct PreparedTransaction: Sendable {
         start = now
         dueTime = now + Int64(timeoutMilliseconds)
     }
+
+    var blocker: Blocker { Blocker(homeSlot: heldUnder == nil ? intent.homeSlot : nil) }
 }

@@ -7,20 +7,33 @@ internal import ApusKeyspace
 package import ApusProtocol
 
 extension TransactionTable: KeyGuard {
-    package func postponement(for work: WorkUnit, _ shard: ShardAccess) -> Postponement? {
-        // A participant asks for its locks itself, and a replica may show old data anyway.
-        guard case .request = work.kind, shard.slotMap?.isPrimary == true else { return nil }
-        let (command, session) = (work.command, work.session)
-        var locks = LockSet()
-        work.forEachCommand { locks.add($0, $1, shard) }
-        if command.runsTransaction { for name in session.watchedKeys { shard.withKey(name) { locks.add($0) } } }
-        guard !locks.isEmpty else { return nil }
-        guard admit(locks, for: session.sessionAddress, waits: true, at: shard.now) else { return .conditions }
-        // CLUSTER SETSLOT must not take a slot away from its decisions.
-        guard case .slot = command.scope, command.flags.contains(.admin), !command.flags.contains(.write) else {
-            return nil
+    /// The reason follows.
+    package static let timeoutText = "CLUSTERDOWN The command has not run within gateway-timeout: "
+
+    package func verdict(on work: WorkUnit, _ shard: ShardAccess) -> Verdict {
+        // A replica may show old data anyway, and a forgotten node shows none.
+        guard let map = shard.slotMap, map.isPrimary, !map.isForgotten else { return .run }
+        // A participant asks for its locks itself.
+        guard case .request = work.kind, case let command = work.command, !command.onlyListsKeys else { return .run }
+        let locks = LockSet(of: work, shard)
+        guard !locks.isEmpty else { return .run }
+        switch admit(locks, for: work.session.sessionAddress, waits: true, until: shard.lockDeadline, at: shard.now) {
+        case .admitted: break
+        case .blocked, .closed: return .postpone(.lock)
+        case .stuck(let blocker):
+            return .refuse(CommandRefusal(.keysInUse, Self.timeoutText + blocker.reason(on: shard)))
         }
-        return vacate(locks.slots[0], at: shard.now) ? nil : .busy
+        // CLUSTER SETSLOT must not take a slot away from its decisions.
+        guard case .slot = command.scope, command.flags.contains(.admin), !command.flags.contains(.write),
+            !vacate(locks.slots[0], at: shard.now)
+        else { return .run }
+        guard shard.now >= shard.lockDeadline else { return .postpone(.busy) }
+        return .refuse(
+            CommandRefusal(
+                .keysInUse,
+                Self.timeoutText + "a decision of this slot waits for another shard. See CLUSTER TRANSACTIONS"
+            )
+        )
     }
 
     package func withholdsKeys(of command: Command, _ arguments: Arguments, _ shard: ShardAccess) -> Bool {
@@ -41,7 +54,11 @@ extension TransactionTable: KeyGuard {
     }
 
     package func sessionDidEnd(_ session: SessionAddress, at now: Int64) {
-        if isActive { change { $0.lockQueue.leave(session, at: now) } }
+        guard isActive else { return }
+        change { state in
+            state.lockQueue.leave(session, at: now)
+            state.stuck.leave(session)
+        }
     }
 
     /// Ends the volatile locks that have had their time. One worker calls it about ten times per second.
@@ -58,6 +75,13 @@ extension TransactionTable: KeyGuard {
         guard !inDoubt.isEmpty else { return [] }
         shard.confirmConditions()
         return shard.authorityRefusal == nil ? inDoubt : []
+    }
+}
+
+extension Command {
+    /// Whether it is SCAN, DBSIZE or their kin. Outside MULTI, these show no single moment of the cluster anyway.
+    fileprivate var onlyListsKeys: Bool {
+        flags.contains(.readonly) && (needsAllShards || traits.contains(.hasCursorAsKey))
     }
 }
 

@@ -21,11 +21,14 @@ public struct TransactionFigures: Sendable {
     /// The records that `Recovery` has closed.
     public let recoveredCount: Int
     public let oldestMilliseconds: Int64
+    /// Whether keys are still locked although `Recovery` has had time to free them.
+    public let hasStuckKeys: Bool
 }
 
 extension TransactionTable {
     /// The pause before `Recovery` tries a record again.
     private static let retryMilliseconds: Int64 = 200
+    private static let findingMilliseconds: Int64 = 2000
 
     /// Called about ten times per second while the transaction table is active.
     ///
@@ -34,6 +37,7 @@ extension TransactionTable {
         change { state in
             state.idleTickCount += 1
             state.lockQueue.dropAbsentWaiters(at: now)
+            state.findStuckTransactions(at: now)
             if !state.keptReplies.isEmpty { state.keptReplies.dropOld(at: now) }
             let due = state.prepared.values.filter { $0.dueTime <= now }.sorted { $0.intent.id < $1.intent.id }
             var inDoubt = due.filter { $0.heldUnder == nil }.map {
@@ -56,9 +60,10 @@ extension TransactionTable {
             return TransactionFigures(
                 preparedCount: state.prepared.count,
                 decisionCount: state.home.decisions.count,
-                waitingCount: state.lockQueue.waitingCount,
+                waitingCount: state.lockQueue.waitingCount + state.stuck.waitingCount,
                 recoveredCount: state.recoveredCount,
-                oldestMilliseconds: max(0, now - (starts.min() ?? now))
+                oldestMilliseconds: max(0, now - (starts.min() ?? now)),
+                hasStuckKeys: state.prepared.values.contains { now - $0.start >= Self.findingMilliseconds }
             )
         }
     }

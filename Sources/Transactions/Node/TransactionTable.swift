@@ -1,7 +1,7 @@
 // The open transactions of a node: its prepared transactions and decisions, and those who wait for them.
 
 public import ApusCluster
-public import ApusEngine
+package import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import Synchronization
@@ -11,6 +11,7 @@ internal import Synchronization
 public final class TransactionTable: Sendable {
     struct State {
         var lockQueue = LockQueue()
+        var stuck = StuckLocks()
         var prepared: [TransactionID: PreparedTransaction] = [:]
         var home: DecisionTable
         var keptReplies = KeptReplies()
@@ -23,12 +24,25 @@ public final class TransactionTable: Sendable {
         var skipsLocks = false
 
         var isIdle: Bool { lockQueue.isIdle && home.decisions.isEmpty }
+
+        mutating func findStuckTransactions(at now: Int64) {
+            stuck.callWaiters(dueAt: now)
+            let found = prepared.values.filter { !$0.isStuck && now - $0.start >= StuckLocks.ageMilliseconds }
+            guard !found.isEmpty else { return }
+            for transaction in found.sorted(by: { $0.intent.id < $1.intent.id }) {
+                prepared[transaction.intent.id]?.isStuck = true
+                stuck.add(transaction)
+            }
+            lockQueue.dismiss(at: now) { [stuck] in stuck.blocker(of: $0) != nil }
+        }
     }
 
-    public enum LockResult: Sendable {
+    enum LockResult {
         case admitted
         /// The keys are locked, or others wait for them.
         case blocked
+        /// A stuck transaction has one of the keys.
+        case stuck(Blocker)
         /// A slot is about to move.
         case closed
     }
@@ -62,7 +76,7 @@ public final class TransactionTable: Sendable {
             assert(state.prepared.isEmpty || !state.isIdle, "a prepared transaction has its locks")
             let isActive = !state.isIdle || isActive && state.idleTickCount < Self.idleTickLimit
             if active.exchange(isActive, ordering: .releasing) != isActive { context.setActive(isActive) }
-            return (result, state.lockQueue.takeCalled())
+            return (result, state.lockQueue.takeCalled() + state.stuck.takeCalled())
         }
         called.forEach(context.resume)
         return result
@@ -71,9 +85,20 @@ public final class TransactionTable: Sendable {
     // MARK: Commands
 
     /// Returns whether a command may use its keys now. If it may not and `waits`, its session is called later.
-    public func admit(_ locks: LockSet, for waiter: SessionAddress, waits: Bool, at now: Int64) -> Bool {
-        change {
-            $0.skipsLocks || $0.lockQueue.admit(locks, for: waiter, holds: false, waits: waits, at: now)
+    ///
+    /// - Parameter deadline: nil if it does not wait for a stuck transaction.
+    func admit(_ locks: LockSet, for waiter: SessionAddress, waits: Bool, until deadline: Int64? = nil, at now: Int64)
+        -> LockResult
+    {
+        change { state in
+            guard !state.skipsLocks else { return .admitted }
+            guard let blocker = state.stuck.blocker(of: locks) else {
+                return state.lockQueue.admit(locks, for: waiter, holds: false, waits: waits, at: now)
+                    ? .admitted : .blocked
+            }
+            guard let deadline, now < deadline else { return .stuck(blocker) }
+            state.stuck.park(waiter, until: deadline)
+            return .blocked
         }
     }
 
@@ -86,7 +111,7 @@ public final class TransactionTable: Sendable {
 
     // MARK: As a participant
 
-    public func prepare(_ prepared: PreparedTransaction, for waiter: SessionAddress, waits: Bool) -> LockResult {
+    func prepare(_ prepared: PreparedTransaction, for waiter: SessionAddress, waits: Bool) -> LockResult {
         change { state in
             let (locks, now) = (prepared.locks, prepared.start)
             guard state.prepared[prepared.intent.id] == nil, !state.barriers.closes(locks) else {
@@ -95,6 +120,8 @@ public final class TransactionTable: Sendable {
             }
             if state.skipsLocks {
                 state.lockQueue.lock(locks)
+            } else if let blocker = state.stuck.blocker(of: locks) {
+                return .stuck(blocker)
             } else if !state.lockQueue.admit(locks, for: waiter, holds: true, waits: waits, at: now) {
                 return .blocked
             }
@@ -111,9 +138,10 @@ public final class TransactionTable: Sendable {
     public func release(_ id: TransactionID, at now: Int64) -> Bool { change { release(id, in: &$0, at: now) } }
 
     private func release(_ id: TransactionID, in state: inout State, at now: Int64) -> Bool {
-        guard let locks = state.prepared.removeValue(forKey: id)?.locks else { return false }
-        state.lockQueue.release(locks, at: now)
-        context.pinnedKeys.add(-1, to: locks.hashes)
+        guard let prepared = state.prepared.removeValue(forKey: id) else { return false }
+        if prepared.isStuck { state.stuck.remove(prepared) }
+        state.lockQueue.release(prepared.locks, at: now)
+        context.pinnedKeys.add(-1, to: prepared.locks.hashes)
         return true
     }
 

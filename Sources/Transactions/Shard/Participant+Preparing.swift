@@ -47,11 +47,7 @@ extension Participant {
             at: shard.now,
             timeoutMilliseconds: request.timeoutMilliseconds
         )
-        switch table.prepare(prepared, for: session.sessionAddress, waits: request.waits) {
-        case .admitted: break
-        case .blocked: throw request.waits ? .wait(.conditions) : .answer(.conflict)
-        case .closed: throw .later("its slot is moving")
-        }
+        try require(table.prepare(prepared, for: session.sessionAddress, waits: request.waits), waits: request.waits)
         attempt = request.id
         if isLogged { log(.intent(intent)) }
         shard.confirmConditions()

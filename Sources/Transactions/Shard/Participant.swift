@@ -110,10 +110,18 @@ package final class Participant {
     }
 
     func waitForLocks(of work: ShardWork, waits: Bool = true) throws(StepError) {
-        guard table.isActive,
-            !table.admit(work.locks, for: session.sessionAddress, waits: waits, at: shard.now)
-        else { return }
-        throw waits ? .wait(.conditions) : .answer(.conflict)
+        guard table.isActive else { return }
+        try require(table.admit(work.locks, for: session.sessionAddress, waits: waits, at: shard.now), waits: waits)
+    }
+
+    /// Throws unless the step has got its keys.
+    func require(_ result: TransactionTable.LockResult, waits: Bool) throws(StepError) {
+        switch result {
+        case .admitted: break
+        case .blocked: throw waits ? .wait(.lock) : .answer(.conflict)
+        case .stuck(let blocker): throw .later(blocker.reason(on: shard))
+        case .closed: throw .later("its slot is moving")
+        }
     }
 
     /// Throws if the subtransaction has watches, and one of their keys has changed.
