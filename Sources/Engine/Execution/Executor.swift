@@ -52,6 +52,8 @@ public protocol ExecutorHost: AnyObject {
     func publishOnBus(_ publication: Publication, sharded: Bool)
     /// Whether publishers must wait, because the cluster bus has not sent their earlier messages.
     var isBusCongested: Bool { get }
+    /// Whether replies leave although `appendfsync always` has not saved all changes, because the disk has failed.
+    var hasUnsavedChanges: Bool { get }
     /// Whether the node has ended, so that a running script must be aborted.
     var hasEnded: Bool { get }
     /// Runs `body` on a new thread.
@@ -81,6 +83,7 @@ public protocol ExecutorHost: AnyObject {
 extension ExecutorHost {
     public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
     public var isBusCongested: Bool { false }
+    public var hasUnsavedChanges: Bool { false }
     public var hasEnded: Bool { false }
     public func giveUpImports() -> Bool { false }
     public func sendAtOnce(_ parts: [Bytes], to session: Session, beforeChange: Bool) -> Int { 0 }

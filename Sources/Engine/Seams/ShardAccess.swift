@@ -26,6 +26,8 @@ package struct ShardAccess {
     package var readingRules: RDBReadingRules { executor.readingRules }
     package var hasWriteQuorum: Bool { executor.settings.notesUseOfData }
     package var isOutOfMemory: Bool { executor.isOutOfMemory }
+    /// Whether the disk has failed, so that a reply would not wait until the changes before it are safe.
+    package var hasUnsavedChanges: Bool { executor.host.hasUnsavedChanges }
     /// When the request that is being admitted has waited long enough for its keys, in steady milliseconds.
     package var lockDeadline: Int64 { (executor.frame.waitStart ?? now) + executor.settings.lockTimeoutMilliseconds }
     /// Why this node cannot speak for its shard; nil if it can.

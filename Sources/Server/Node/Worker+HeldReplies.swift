@@ -19,6 +19,8 @@ extension Worker {
     @inline(__always)
     func mustHoldReplies(usesData: @autoclosure () -> Bool) -> Bool { replyGate.isOn && isUnsafe(usesData: usesData()) }
 
+    package var hasUnsavedChanges: Bool { replyGate.isDiskFailing && configuration.savesEachChange }
+
     private func isUnsafe(usesData: Bool) -> Bool {
         let waitsForDisk = !replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
         return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)

@@ -15,7 +15,7 @@ struct Blocker: Equatable {
     func reason(on shard: ShardAccess) -> String {
         let start = "a transaction has locked its keys, and waits for"
         guard let homeSlot, let map = shard.slotMap else { return "\(start) its entry node" }
-        let isHeldHere = shard.postponement(ofAdmitted: [], writes: true) != nil
+        let isHeldHere = shard.hasUnsavedChanges || shard.postponement(ofAdmitted: [], writes: true) != nil
         guard let node = (isHeldHere ? .myself : map.owner(of: homeSlot)).flatMap(map.endpoint) else {
             return "\(start) the shard of slot \(homeSlot), which no node serves"
         }

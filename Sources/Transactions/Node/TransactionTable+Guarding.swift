@@ -12,9 +12,15 @@ extension TransactionTable: KeyGuard {
 
     package func verdict(on work: WorkUnit, _ shard: ShardAccess) -> Verdict {
         // A replica may show old data anyway, and a forgotten node shows none.
-        guard let map = shard.slotMap, map.isPrimary, !map.isForgotten else { return .run }
+        guard let map = shard.slotMap, map.isPrimary, !map.isForgotten, !work.command.onlyListsKeys else { return .run }
+        if shard.hasUnsavedChanges, hasOpenDecision(on: LockSet(of: work, shard)) {
+            let text =
+                "MISCONF A transaction across shards has changed the keys, and the append-only file cannot be written"
+            return .refuse(CommandRefusal(.failingDisk, text))
+        }
         // A participant asks for its locks itself.
-        guard case .request = work.kind, case let command = work.command, !command.onlyListsKeys else { return .run }
+        guard case .request = work.kind else { return .run }
+        let command = work.command
         let locks = LockSet(of: work, shard)
         guard !locks.isEmpty else { return .run }
         switch admit(locks, for: work.session.sessionAddress, waits: true, until: shard.lockDeadline, at: shard.now) {

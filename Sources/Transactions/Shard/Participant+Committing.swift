@@ -20,6 +20,8 @@ extension Participant {
         partitions.insert(shard.partitions.partition(ofSlot: participant.slot))
         try lock(partitions)
         let map = try requirePrimary()
+        // After this answer, the home forgets its decision.
+        if prepared?.heldUnder == nil { try requireDisk() }
         guard let prepared else {
             // The former primary or the file may have brought the intent meanwhile.
             if table.prepared(request.id)?.intent.participant == participant { throw .wait(.busy) }

@@ -47,7 +47,7 @@ extension Participant {
         guard request.term != nil else { return .decided(decision) }
         log(.decision(decision))
         shard.recordChanges()
-        table.keep(decision, at: shard.now)
+        table.keep(decision, on: work.locks, at: shard.now)
         return .decided(decision)
     }
 
@@ -73,7 +73,9 @@ extension Participant {
 
     func resolve(_ id: TransactionID, homeSlot: Int) throws(StepError) -> StepAnswer {
         let route = try requirePrimary().route(homeSlot, .write) { KeyPresence(distinctCount: 1, missingCount: 0) }
-        return table.resolve(id, ownsHomeSlot: route == .here)
+        let answer = table.resolve(id, ownsHomeSlot: route == .here)
+        if case .decided = answer { try requireDisk() }
+        return answer
     }
 
     func forget(_ id: TransactionID) throws(StepError) -> StepAnswer {

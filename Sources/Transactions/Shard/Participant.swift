@@ -82,6 +82,11 @@ package final class Participant {
         if shard.postponement(ofAdmitted: [], writes: true) != nil { throw .later("its writes are paused") }
     }
 
+    /// Throws if an answer would leave although a restart can take its facts back.
+    func requireDisk() throws(StepError) {
+        if shard.hasUnsavedChanges { throw .later("its append-only file cannot be written") }
+    }
+
     func lock(_ partitions: PartitionSet) throws(StepError) {
         guard shard.lock(partitions, for: session) else { throw .wait(.busy) }
     }
