@@ -4,6 +4,7 @@
 // its replies in order.
 
 internal import ApusCluster
+internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusSystem
@@ -19,10 +20,13 @@ protocol GatewayJob: AnyObject {
     func end(_ client: Forwarder)
     /// Ends a job that is blocked with this error, or as if it had timed out.
     func stopWaiting(error: String?)
+    /// Whether its requests only prepare the command, which has not begun.
+    var isPreparing: Bool { get }
 }
 
 extension GatewayJob {
     func stopWaiting(error: String?) {}
+    var isPreparing: Bool { false }
 }
 
 /// Thread: the worker's.
@@ -61,6 +65,10 @@ package final class Forwarder {
     private var streams: [NodeID: LinkStream] = [:]
     /// The same by `NodeIndex`, for the present topology.
     private var streamsByIndex: [LinkStream?] = []
+    /// All streams of a client, also those of its job. Some may have ended.
+    private var allStreams: [LinkStream] = []
+    /// When the job began, in steady milliseconds.
+    private var startTime: Int64 = 0
     private var timer: (index: Int, time: Int64)?
     private var isAlerted = false
     private var isKilled = false
@@ -83,6 +91,7 @@ package final class Forwarder {
         assert(self.job == nil, "a client has one job at a time")
         self.job = job
         start = (gateway.executor.host.monotonicNanoseconds, commandCount)
+        startTime = gateway.now
         requestByteCount = byteCount
         gateway.heldByteCount += byteCount
         gateway.counters.forwardedCount += commandCount
@@ -112,7 +121,7 @@ package final class Forwarder {
 
     func advance() {
         guard exchange(&isAlerted, with: false) else { return }
-        guard !isKilled else { return gateway.host.close(session) }
+        guard !isKilled, !session.hasHungUp || mayGoOnWithoutClient() else { return gateway.host.close(session) }
         mirror?.deliverMessages(self)
         if let job { advance(job) }
         mirror?.releaseOutputIfDue(self)
@@ -156,6 +165,22 @@ package final class Forwarder {
         return true
     }
 
+    /// The client has stopped sending, as `Session.hasHungUp` says.
+    package func clientDidHangUp() {
+        for stream in allStreams where stream.owesWork { stream.tellHangUp() }
+        alert()
+    }
+
+    /// A command that has not reached its owner in time ends. `Recovery` completes a transaction that is decided.
+    private func mayGoOnWithoutClient() -> Bool {
+        guard let job else { return true }
+        let end =
+            startTime + Session.graceMilliseconds(isBlocking: session.lastCommand?.flags.contains(.blocking) == true)
+        guard gateway.now < end else { return !job.isPreparing && allStreams.contains(where: \.isWatchedByOwner) }
+        wake(at: end)
+        return true
+    }
+
     /// The client has disconnected.
     package func close() {
         endJob()
@@ -163,6 +188,7 @@ package final class Forwarder {
         for stream in streams.values { stream.abandon() }
         streams = [:]
         streamsByIndex = []
+        allStreams = []
         watches = RemoteWatches()
         isAlerted = false
         gateway.remove(self)
@@ -190,6 +216,12 @@ package final class Forwarder {
         while streamsByIndex.count <= Int(index.rawValue) { streamsByIndex.append(nil) }
         streamsByIndex[Int(index.rawValue)] = stream
         return stream
+    }
+
+    func didOpen(_ stream: LinkStream) {
+        guard !isOfNode else { return }
+        allStreams.removeAll { !$0.isOpen }
+        allStreams.append(stream)
     }
 
     func noteWrite(on node: NodeID) { if !writtenNodes.contains(node) { writtenNodes.append(node) } }

@@ -57,7 +57,9 @@ extension Executor {
                 return performUnlessWriting(command, arguments, session, refusal)
             }
             return performAdmitted(command, arguments, firstKey, session, replyMark: mark)
-        case .postpone(let reason): return .postponed(reason)
+        case .postpone(let reason):
+            session.isPostponedToBlock = command.flags.contains(.blocking)
+            return .postponed(reason)
         case .refuse(let refusal) where refusal.kind == .redirection:
             redirect(command, session, refusal.text)
             return endRefusedCommand(session, replyMark: mark)

@@ -96,6 +96,7 @@ package struct ShardAccess {
         confirm: () throws(Failure) -> Void
     ) throws(Failure) -> Verdict {
         var work = WorkUnit(.part(part), TransactionCommands.exec, of: session)
+        session.isPostponedToBlock = part.statements.count == 1 && part.flags.contains(.blocking)
         let verdict = executor.admission.verdictBeforeLocking(on: work)
         guard case .run = verdict else { return verdict }
         guard lock(partitions, for: session) else { return .postpone(.busy) }

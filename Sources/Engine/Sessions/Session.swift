@@ -71,6 +71,10 @@ open class Session {
     public internal(set) final var suspension: Suspension?
     /// When the next request first had to wait, in steady milliseconds.
     final var postponedSince: Int64?
+    /// Whether the request that `Admission` has postponed last is a blocking command.
+    final var isPostponedToBlock = false
+    /// Whether the client has stopped sending, and has probably left.
+    public final var hasHungUp = false
     /// The script of the command that is being admitted; nil if the command names none that exists.
     final var script: Script?
     /// How often the partitions of the client's next command were found busy.
@@ -168,6 +172,11 @@ open class Session {
         (self.isAuthenticated, hasHadAccess) = (isAuthenticated, isAuthenticated)
         if !isAuthenticated { obstacles.insert(.unauthenticated) }
     }
+
+    /// How long after its arrival a command may still wait for a primary, a pause or a lock, although its client has
+    /// hung
+    /// up. Some programs send a write and close at once. An element that a blocking command took would be lost.
+    public static func graceMilliseconds(isBlocking: Bool) -> Int64 { isBlocking ? 100 : 1000 }
 
     public final func profileDidChange() { profileVersion &+= 1 }
 

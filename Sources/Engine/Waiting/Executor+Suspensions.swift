@@ -3,6 +3,7 @@
 // No thread waits with the client, and the worker reads no requests from it meanwhile. If the client disconnects,
 // `abandon` ends its wait at once.
 
+internal import ApusCluster
 internal import ApusCommands
 internal import ApusKeyspace
 public import ApusProtocol
@@ -52,6 +53,8 @@ extension Executor {
     /// Ends the suspension of a session, and sends it the content of `reply` if its command has run. If the reply
     /// exceeds the output limit, the connection ends.
     func resume(_ session: Session) {
+        if isAbandoned(session) { session.obstacles.insert(.killed) }
+        session.isPostponedToBlock = false
         let hasRun = session.awaitsReply
         session.suspension = nil
         guard hasRun else { return host.resume(session, with: nil) }
@@ -72,6 +75,21 @@ extension Executor {
         guard let session = host.session(id), case .postponed(.lock) = session.suspension else { return }
         waitingRoom.remove(session, postponedFor: .lock)
         resume(session)
+    }
+
+    /// Ends the sessions whose commands wait in vain, because their clients have left. Called at each tick.
+    public func endAbandonedWaits() {
+        let abandoned = waitingRoom.sessionsAwaitingConditions.filter(isAbandoned)
+        waitingRoom.remove(abandoned)
+        abandoned.forEach(resume)
+    }
+
+    /// One server would run a command that waits only for other commands, so such a one stays.
+    private func isAbandoned(_ session: Session) -> Bool {
+        guard session.hasHungUp, case .postponed(let reason) = session.suspension, let start = session.postponedSince,
+            reason == .pause || reason == .lock || reason == .busy && slotMap?.hasWaitingSlots == true
+        else { return false }
+        return now - start >= Session.graceMilliseconds(isBlocking: session.isPostponedToBlock)
     }
 
     /// Whether the worker's next turn must try commands again.

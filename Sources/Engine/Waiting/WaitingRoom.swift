@@ -34,6 +34,14 @@ struct WaitingRoom {
         }
     }
 
+    var sessionsAwaitingConditions: [Session] { untilConditionsChange }
+
+    /// Removes some of `sessionsAwaitingConditions`.
+    mutating func remove(_ sessions: [Session]) {
+        let ids = Set(sessions.map(\.id))
+        untilConditionsChange.removeAll { ids.contains($0.id) }
+    }
+
     mutating func takeBusySessions() -> [Session] { exchange(&untilNextTurn, with: []) }
     mutating func takeSessionsAwaitingConditions() -> [Session] { exchange(&untilConditionsChange, with: []) }
 

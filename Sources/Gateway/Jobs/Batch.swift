@@ -71,6 +71,8 @@ final class Batch: GatewayJob {
         return true
     }
 
+    var isPreparing: Bool { crossShardJob?.isPreparing == true }
+
     func end(_ client: Forwarder) {
         for lane in lanes {
             if lane.first >= 0 { lane.stream.abandon() } else { lane.stream.discardReplies() }

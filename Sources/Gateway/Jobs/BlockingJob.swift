@@ -82,6 +82,8 @@ final class BlockingJob: GatewayJob {
         unblockingError = error
     }
 
+    var isPreparing: Bool { if case .runs(let job) = move { job.isPreparing } else { false } }
+
     func end(_ client: Forwarder) {
         for group in groups { group.stream?.abandon() }
         if case .runs(let job) = move { job.end(client) }

@@ -38,5 +38,7 @@ final class FlushJob: GatewayJob {
         return true
     }
 
+    var isPreparing: Bool { flush.isPreparing }
+
     func end(_ client: Forwarder) { flush.end(client) }
 }

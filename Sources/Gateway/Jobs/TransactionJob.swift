@@ -151,5 +151,7 @@ final class TransactionJob: GatewayJob {
         return true
     }
 
+    var isPreparing: Bool { successor?.isPreparing == true }
+
     func end(_ client: Forwarder) { (successor ?? batch).end(client) }
 }

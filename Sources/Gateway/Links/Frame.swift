@@ -28,6 +28,9 @@ struct Frame {
         case unwatch
         /// The source of a script, for EVALSHA.
         case script
+
+        /// The client has stopped sending, so a request that has to wait long must end its stream.
+        case hangUp
     }
 
     static let headerByteCount = 9

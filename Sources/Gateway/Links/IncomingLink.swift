@@ -97,6 +97,7 @@ final class IncomingLink {
         case .profile:
             adopt(ClientProfile(frame.payload), for: remote ?? RemoteSession(frame.stream, on: self, gateway.host))
         case .options: remote?.router?.options = RemoteOptions(frame.payload)
+        case .hangUp: remote?.session?.hasHungUp = true
         case .resume: remote?.resume()
         case .unwatch: remote?.session.map(gateway.executor.unwatch)
         case .script: if remote != nil { gateway.executor.core.scripts.remember(frame.payload) }

@@ -32,6 +32,7 @@ final class LinkStream: StreamEnd {
     private var scanner = ReplyScanner()
     /// `Session.profileVersion` when the owner got the last profile.
     private var profileVersion: Int?
+    private var hasToldHangUp = false
     private var options = RemoteOptions()
 
     init(_ number: UInt32, on link: OutgoingLink, _ multiplexer: Multiplexer, for forwarder: Forwarder) {
@@ -58,7 +59,16 @@ final class LinkStream: StreamEnd {
             send(.profile, profile.encoded)
         }
         if exchange(&self.options, with: options) != options { send(.options, options.encoded) }
+        if forwarder.session.hasHungUp { tellHangUp() }
     }
+
+    func tellHangUp() {
+        guard link.version != .first, !exchange(&hasToldHangUp, with: true) else { return }
+        send(.hangUp)
+    }
+
+    /// Whether the owner has a request, and ends the stream itself if that has to wait.
+    var isWatchedByOwner: Bool { isOpen && owesWork && hasToldHangUp && !link.isSilent }
 
     /// Notes that the last requests may have changed the remote session's profile.
     func forgetProfile() { profileVersion = nil }

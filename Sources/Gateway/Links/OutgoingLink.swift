@@ -90,6 +90,7 @@ final class OutgoingLink {
         repeat { lastStream &+= 1 } while lastStream == 0 || streams[lastStream] != nil
         let stream = LinkStream(lastStream, on: self, multiplexer, for: forwarder)
         streams[lastStream] = stream
+        forwarder.didOpen(stream)
         return stream
     }
 

@@ -79,6 +79,8 @@ final class CrossShardJob: GatewayJob {
         return true
     }
 
+    var isPreparing: Bool { coordinator.isPreparing }
+
     func end(_ client: Forwarder) { transport.end() }
 
     private func select(_ database: Int, _ client: Forwarder) {

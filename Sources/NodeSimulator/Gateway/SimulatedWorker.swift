@@ -30,10 +30,17 @@ final class SimulatedClient {
 
     /// Whether a request has no reply yet.
     var isWaiting: Bool { !isClosed && (!session.input.isEmpty || session.suspension != nil || holdsOutput) }
+    fileprivate var hasLeft: Bool { session.hasHungUp && forwarder.map { $0.isBlocked || !isWaiting } == true }
     private var holdsOutput: Bool { durability != nil || forwarder?.holdsOutput == true }
 
     /// Sends lines as one pipeline.
     func send(_ lines: [String]) { Array(lines.map { $0 + "\r\n" }.joined().utf8).withBytes(session.input.append) }
+
+    /// Closes the connection after the requests that were sent.
+    func hangUp() {
+        session.hasHungUp = true
+        forwarder?.clientDidHangUp()
+    }
 
     /// Takes the replies and messages that have arrived.
     func receive() -> [UInt8] { holdsOutput ? [] : exchange(&output, with: []) }
@@ -83,12 +90,14 @@ final class SimulatedWorker {
         executor.resumeBusySessions()
         gateway.continueWork()
         for client in clients where !client.isClosed { serve(client) }
+        for client in clients where client.hasLeft { close(client.session) }
         gateway.continueWork()
     }
 
     private func tick() {
         nextTick = executor.now + 100
         executor.removeEndedRegistrations()
+        executor.endAbandonedWaits()
         gateway.tick()
         let inDoubt = node.core.transactions.tend(on: executor)
         if !inDoubt.isEmpty { gateway.recover(inDoubt) }

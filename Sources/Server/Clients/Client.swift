@@ -133,11 +133,20 @@ package final class Client: Session {
         wasInterrupted && !input.isEmpty && !obstacles.contains(.closing) && !isReplica && !sendsChanges
     }
 
+    @inline(never)
+    func peerDidClose() {
+        isPeerClosed = true
+        hasHungUp = !sendsChanges
+        forwarder?.clientDidHangUp()
+    }
+
     /// Whether the connection may be closed as soon as the peer has stopped sending. Held replies, and commands that
-    /// wait only for a partition or for other threads, are finished first.
+    /// wait only for a partition or for other threads, are finished first. Others end after `graceMilliseconds`.
     var endsWithPeer: Bool {
         switch suspension {
-        case .keys, .postponed(.pause), nil: held == nil
+        case .keys, nil: held == nil
+        // On the gateway, a planned failover must not drop the write of a program that closes at once.
+        case .postponed(.pause): held == nil && !isRouted
         case .parts: waitsForConfirmation || waitsOnlyForQuery
         case .forwarded: waitsElsewhere && held == nil
         case .postponed(.busy), .postponed(.conditions), .postponed(.lock), .longCommand, .stalled: false

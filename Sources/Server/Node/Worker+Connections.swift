@@ -144,7 +144,7 @@ extension Worker {
         // Messages that were published before the client's next command must come before its reply.
         if client.mayGetPushes { handleMessages() }
         guard !client.isClosed else { return }
-        if readiness.contains(.peerClosed) || readiness.contains(.failed) { client.isPeerClosed = true }
+        if readiness.contains(.peerClosed) || readiness.contains(.failed) { client.peerDidClose() }
         if readiness.contains(.urgent) { client.hasSentUrgentData = true }
         if readiness.contains(.readable) || client.isPeerClosed { client.isReadable = true }
         if readiness.contains(.writable), client.isReplica { client.replica?.isSocketFull = false }

@@ -59,6 +59,7 @@ extension Worker {
         executor.reply.clear(keeping: 64 << 10)  // A buffer that large replies have grown counts towards `maxmemory`.
         executor.maintainer.runWorkOfTick()
         checkHeldReplies()
+        executor.endAbandonedWaits()
         gateway?.tick()
         executor.writableReplica.expireLocalKeys()
         executor.sweepScripts()

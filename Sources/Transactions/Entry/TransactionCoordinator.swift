@@ -50,6 +50,15 @@ public final class TransactionCoordinator {
         start = now
     }
 
+    /// Whether no home has been asked to decide the present attempt.
+    public var isPreparing: Bool {
+        switch phase {
+        case .pausing, .greeting: true
+        case .attempting: attempt?.isDeciding != true
+        case .committing, .ended: false
+        }
+    }
+
     private var deadline: Int64 { start + max(context.timeoutMilliseconds, Self.leastMilliseconds) }
 
     /// Goes on as far as possible. Returns nil if it must be called again, after an answer or at the transport's time.
