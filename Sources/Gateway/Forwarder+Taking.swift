@@ -38,9 +38,9 @@ extension Forwarder {
         let (executor, topology) = (gateway.executor, gateway.topology)
         guard isAdmitted || !router.mayRunHere(first.command, first.arguments) else { return nil }
         watches.releaseIfEnded(by: router)
-        if let obstacle = topology.map.gatewayObstacle, first.command.routing != .subscription {
+        if let refusal = Gateway.refusal(under: topology.map), first.command.routing != .subscription {
             if first.command.runsTransaction { executor.endTransaction(session) }
-            return begin(FixedReply(error: Gateway.refusal(because: obstacle)), for: first)
+            return begin(FixedReply(error: refusal), for: first)
         }
         if gateway.isAcrossShards(first.command, first.arguments) {
             expectsForwarding = true

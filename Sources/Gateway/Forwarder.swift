@@ -251,6 +251,8 @@ package final class Forwarder {
     }
 
     func topologyDidChange() {
+        // No message or element can reach the client any more. It must look for another node.
+        if gateway.topology.map.hasLeftCluster || gateway.topology.map.isForgotten { streamDidEnd(.killed) }
         streamsByIndex.removeAll(keepingCapacity: true)
         if streams.values.contains(where: { !$0.isOpen }) { streams = streams.filter { $0.value.isOpen } }
         if job != nil { alert() }

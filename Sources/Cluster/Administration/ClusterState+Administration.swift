@@ -79,6 +79,7 @@ extension ClusterState {
         let hasLeft =
             core.configuration.autopilot.isOn
             && (core.autopilotRecord.hasLeft || core.hasOtherMembers && !core.isUnformed)
+        reentry.willReset(core)
         membership.leaveCluster(&core)
         core.slots.closeAll()
         for index in core.nodes.indices { core.setOwner(of: core.nodes[index].slots, to: nil) }

@@ -6,6 +6,8 @@ struct Reentry: Sendable {
     private var lacksSharedState = false
     /// Whether most members that answer have removed this node.
     private(set) var isForgotten = false
+    /// Whether CLUSTER RESET has taken this node out of a cluster in this run.
+    private var hasLeft = false
     /// Whether a member has taken this node for a member, in this run or by nodes.conf.
     private(set) var hasKnownThisNode = PerMember(initially: false)
     /// Whether a member has answered this process as a member. The answer to an anonymous probe does not count.
@@ -23,6 +25,14 @@ struct Reentry: Sendable {
     mutating func remove(_ member: NodeIndex) {
         hasKnownThisNode.remove(member)
         hasAcceptedThisRun.remove(member)
+    }
+
+    /// Called before a reset removes the members.
+    mutating func willReset(_ core: ClusterCore) { if core.hasOtherMembers { hasLeft = true } }
+
+    /// Whether this node has left a cluster, and has neither joined nor founded another.
+    func isOutsideAnyCluster(_ core: ClusterCore) -> Bool {
+        (hasLeft || core.autopilotRecord.hasLeft) && !core.hasOtherMembers && core.myself.slots.isEmpty
     }
 
     mutating func reset(_ core: inout ClusterCore) {

@@ -49,6 +49,8 @@ public final class SlotMap: Sendable {
     public let singleShard: SingleShard
     /// Whether the members have removed this node. It then shows no data, because its users may be outdated.
     public let isForgotten: Bool
+    /// Whether a reset has taken this node out of its cluster, and it belongs to no other yet.
+    public let hasLeftCluster: Bool
     /// In the order of their indices, so this node is the first.
     public let members: [Member]
     /// The slots of this node; nil if it cannot serve all of them now.
@@ -74,6 +76,7 @@ public final class SlotMap: Sendable {
         topologyHash = state.core.topologyHash
         singleShard = SingleShard(state)
         isForgotten = state.isForgotten
+        hasLeftCluster = state.reentry.isOutsideAnyCluster(state.core)
         owners = state.core.slots.owners
         migrating = state.core.slots.migrating.mapValues(\.rawValue)
         importing = state.core.slots.importing.mapValues(\.rawValue)
@@ -118,6 +121,7 @@ public final class SlotMap: Sendable {
         topologyHash = map.topologyHash
         singleShard = map.singleShard.withoutLease
         isForgotten = map.isForgotten
+        hasLeftCluster = map.hasLeftCluster
         members = map.members
         servedSlots = nil
         ownsAllSlots = map.ownsAllSlots
@@ -139,6 +143,7 @@ public final class SlotMap: Sendable {
         preferredEndpoint = .ip
         topologyHash = 0
         isForgotten = false
+        hasLeftCluster = false
         singleShard = SingleShard()
         members = []
         servedSlots = nil

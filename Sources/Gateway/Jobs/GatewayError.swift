@@ -1,5 +1,6 @@
 // The errors that the entry node writes itself.
 
+package import ApusCluster
 internal import ApusTransactions
 
 enum GatewayError {
@@ -28,7 +29,11 @@ enum GatewayError {
 
 extension Gateway {
     /// The error for all clients while the cluster cannot have a gateway.
-    package static func refusal(because obstacle: String) -> String { "ERR The gateway is not available: \(obstacle)" }
+    package static func refusal(under map: SlotMap) -> String? {
+        (map.hasLeftCluster ? "this node has left its cluster" : map.gatewayObstacle).map {
+            "ERR The gateway is not available: \($0)"
+        }
+    }
 
     /// Counts an error, and returns its text.
     ///

@@ -9,6 +9,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
+internal import ApusTransactions
 internal import Synchronization
 
 extension Node {
@@ -62,6 +63,7 @@ extension Node {
                     executor.abortSnapshot()
                     executor.databaseDidChange(nil)
                     for keyspace in executor.call.keyspaces { keyspace.flushAll(lazily: true) }
+                    executor.core.transactions.discardAll(on: executor)
                     executor.core.hotKeys.reset(at: executor.now)
                     // Otherwise, the append-only file and the replication offset would still stand for the old keys.
                     executor.call.propagate("FLUSHALL", "ASYNC")

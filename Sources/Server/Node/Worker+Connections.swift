@@ -67,8 +67,8 @@ extension Worker {
             Glibc.close(file)
             return
         }
-        let obstacle = kind.isOfGateway ? core.conditions.current.slotMap?.gatewayObstacle : nil
-        if let refusal = obstacle.map({ "-\(Gateway.refusal(because: $0))\r\n" })
+        let obstacle = kind.isOfGateway ? core.conditions.current.slotMap.flatMap(Gateway.refusal) : nil
+        if let refusal = obstacle.map({ "-\($0)\r\n" })
             ?? node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration)
         {
             traffic.noteRefused()

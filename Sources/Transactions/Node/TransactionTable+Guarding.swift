@@ -67,11 +67,26 @@ extension TransactionTable: KeyGuard {
         }
     }
 
+    /// Ends all transactions, also in the append-only file, because the node has given up its shard. All partitions
+    /// must be locked.
+    public func discardAll(on executor: Executor) {
+        let shard = ShardAccess(executor)
+        for record in records {
+            if case .intent(let intent) = record { shard.log(Record.release(intent.id).encoded) }
+            if case .decision(let decision) = record { shard.log(Record.forget(decision.id).encoded) }
+        }
+        removeAll(at: shard.now)
+        shard.keysDidBecomeFree()
+    }
+
     /// Ends the volatile locks that have had their time. One worker calls it about ten times per second.
     ///
     /// - Returns: the transactions that their entry nodes have left open.
     public func tend(on executor: Executor) -> [Recovery.InDoubt] {
         let shard = ShardAccess(executor)
+        if isActive, executor.core.conditions.current.slotMap?.hasLeftCluster == true {
+            _ = executor.tryWithPartitions(shard.partitions.all) { discardAll(on: executor) }
+        }
         let (overdue, inDoubt) = tick(at: shard.now)
         for prepared in overdue {
             _ = executor.tryWithPartitions(prepared.locks.partitions(of: shard.partitions)) {
