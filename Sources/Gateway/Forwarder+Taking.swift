@@ -10,6 +10,11 @@ extension Forwarder {
     /// Like `Executor.run`, but suspends the client at the first request that must be forwarded.
     package func run(_ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         let executor = gateway.executor
+        if hasPublished, executor.broker.isCongested {
+            executor.forgetLastRun()
+            return (0, .postponed(.busy))
+        }
+        hasPublished = false
         // With a write quorum, the executor must not run a command on its fast path, where it does not ask the router.
         if !executor.isStalled, expectsForwarding || ShardAccess(executor).hasWriteQuorum,
             let count = take(input, isAdmitted: false)

@@ -50,6 +50,8 @@ package final class Forwarder {
     var expectsForwarding = false
     /// Whether the last blocking command had to wait, so that the next one probably finds nothing either.
     var isIdleConsumer = false
+    /// Whether a forwarded command has published, so that the client must slow down for the subscribers.
+    var hasPublished = false
     /// The nodes that have got writes since the last WAIT.
     var writtenNodes: [NodeID] = []
     /// Whether the job waits for keys or replicas.

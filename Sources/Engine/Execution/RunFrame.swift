@@ -47,8 +47,8 @@ struct RunFrame {
 
     mutating func beginRun(of session: Session) {
         self.session = session
-        waitStart = session.postponedSince.take()
         forgetRun()
+        waitStart = session.postponedSince.take()
     }
 
     /// Continues the work of a suspended session, outside of a run.
@@ -58,7 +58,9 @@ struct RunFrame {
     mutating func forgetRun() {
         hasRecorded = false
         dataUse = .none
+        waitStart = nil
     }
+
     mutating func noteRecording() { hasRecorded = true }
 
     // MARK: Transactions and scripts

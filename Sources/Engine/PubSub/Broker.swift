@@ -39,6 +39,10 @@ public final class Broker {
             executor.frame.heldMessages?.append((publication, sharded))
             return core.channels.receiverCount(of: channel, sharded: sharded)
         }
+        // The messages of a shard channel all begin at the owner of its slot.
+        if !sharded, executor.isRouted, executor.session?.router?.relays(message, to: channel) == true {
+            return core.channels.receiverCount(of: channel, sharded: false)
+        }
         let count = deliver(message, to: channel, sharded: sharded)
         if core.isClusterEnabled {
             executor.host.publishOnBus(publication, sharded: sharded)
@@ -47,6 +51,13 @@ public final class Broker {
             call.propagateMessage(sharded ? "SPUBLISH" : "PUBLISH", channel, message)
         }
         return count
+    }
+
+    /// Publishes a message that another node has relayed. No command may be running.
+    package func publishRelayed(_ message: Bytes, to channel: Bytes) {
+        assert(executor.session == nil)
+        if !core.reserves(channel) { publish(message, to: channel) }
+        executor.wakeOthers()
     }
 
     func publish(_ publication: Publication, sharded: Bool) {
@@ -82,6 +93,9 @@ public final class Broker {
         guard !executor.isReplaying || executor.isFollowing else { return false }
         return !flags.isDisjoint(with: senders)
     }
+
+    /// Whether publishers must wait, because too many messages are on their way.
+    package var isCongested: Bool { core.isCongested || executor.host.isBusCongested }
 
     /// Pushes a published message to its subscribers on this worker.
     ///

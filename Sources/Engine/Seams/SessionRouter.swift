@@ -53,6 +53,8 @@ package protocol SessionRouter: AnyObject {
     func handle(unknown request: Arguments) -> RequestHandling
     /// The running command blocks. Returns nil if it must be served as usual.
     func beginWait(_ request: WaitRequest) -> WaitSignal?
+    /// Returns true if another node publishes the message of the running command, so that this one must not.
+    func relays(_ message: Bytes, to channel: Bytes) -> Bool
     func watchesDidEnd()
     func sessionDidEnd()
 }
@@ -65,6 +67,7 @@ extension SessionRouter {
     package func exempts(_ command: Command) -> Bool { false }
     package func handle(unknown request: Arguments) -> RequestHandling { .unknown }
     package func beginWait(_ request: WaitRequest) -> WaitSignal? { nil }
+    package func relays(_ message: Bytes, to channel: Bytes) -> Bool { false }
     package func watchesDidEnd() {}
     package func sessionDidEnd() {}
 }

@@ -31,6 +31,8 @@ struct Frame {
 
         /// The client has stopped sending, so a request that has to wait long must end its stream.
         case hangUp
+        /// From the owner: the channel and the message of a PUBLISH that a script or transaction has run.
+        case publish
     }
 
     static let headerByteCount = 9

@@ -96,6 +96,8 @@ final class LinkStream: StreamEnd {
         forwarder?.didReceive(byteCount: bytes.count)
     }
 
+    func didRelayMessage() { forwarder?.hasPublished = true }
+
     func nextEvent() -> Event? {
         let range: Range<Int>?
         do { range = try scanner.next(in: received) } catch { return endAtInvalidReply() }

@@ -1,6 +1,7 @@
 // The entry node's end of a gateway link: connects, greets, watches for silence, and connects again after a failure.
 
 internal import ApusCluster
+internal import ApusEngine
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
@@ -187,6 +188,14 @@ final class OutgoingLink {
         if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
         switch frame.kind {
         case .data: streams[frame.stream]?.receive(frame.payload)
+        case .publish:
+            // The client may have left meanwhile.
+            var reader = WireReader(frame.payload)
+            guard let channel = try? reader.string(), let message = try? reader.string() else {
+                return ending = "it has sent invalid bytes"
+            }
+            gateway.executor.broker.publishRelayed(message, to: channel)
+            streams[frame.stream]?.didRelayMessage()
         case .close where frame.stream == 0:
             if case .lost(let reason) = CloseReason(frame.payload) { ending = reason }
         case .close: streams.removeValue(forKey: frame.stream)?.didEnd(CloseReason(frame.payload))

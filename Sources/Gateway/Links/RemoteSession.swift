@@ -81,6 +81,7 @@ package final class RemoteSession: StreamEnd {
         assert(self.session ?? session === session)
         self.session = session
         router = router ?? RemoteRouter(session, on: executor)
+        router?.remote = self
         session.router = router
     }
 
@@ -89,6 +90,18 @@ package final class RemoteSession: StreamEnd {
         link = nil
         router = nil
         return session.take()
+    }
+
+    /// Lets the entry node publish a message, before it gets the reply. All messages of a client then begin on one
+    /// node, and
+    /// so keep their order. Returns false if the entry node cannot.
+    func relay(_ message: Bytes, to channel: Bytes) -> Bool {
+        guard let link, link.version != .first, channel.count + message.count < 1 << 31 else { return false }
+        var writer = WireWriter()
+        writer.string(channel)
+        writer.string(message)
+        link.multiplexer.send(.publish, on: number, writer.bytes)
+        return true
     }
 
     /// Returns whether the bytes were kept.

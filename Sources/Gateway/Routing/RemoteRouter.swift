@@ -9,6 +9,7 @@ internal import ApusTransactions
 /// Thread: the worker's.
 final class RemoteRouter: SessionRouter {
     var options = RemoteOptions()
+    weak var remote: RemoteSession?
 
     @safe private unowned(unsafe) let session: Session
     private let shard: ShardAccess
@@ -55,6 +56,8 @@ final class RemoteRouter: SessionRouter {
         notice.encoded.withBytes(shard.reply.append)
         return WaitSignal(reply: RemoteSession.readyNotice, waitedMilliseconds: Int64(options.waitedMilliseconds))
     }
+
+    func relays(_ message: Bytes, to channel: Bytes) -> Bool { remote?.relay(message, to: channel) == true }
 
     func sessionDidEnd() { participant.close() }
 
