@@ -147,7 +147,8 @@ public struct Configuration: Sendable {
 
     // Cluster
     public var isClusterEnabled = false
-    public var clusterDatabases = 1
+    /// Nil if the directive is not set (`DatabaseCounts`).
+    public var clusterDatabases: Int?
     public var clusterConfigFile = "nodes.conf"
     public var clusterNodeTimeoutMilliseconds = 15_000
     /// The port of the cluster bus; 0 means `port` + 10000, or `tls.port` + 10000 with `tls-cluster`.

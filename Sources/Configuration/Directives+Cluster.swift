@@ -96,8 +96,8 @@ extension Directive {
         Directive("cluster-heartbeat-bandwidth", \.clusterHeartbeatBandwidth, .memory(stored: Longest.size))
             .meaning("The bytes per second that a node spends on heartbeats; 0 means no limit."),
         .ignored("cluster-config-save-behavior", .word("sync", "best-effort"), "sync"),
-        Directive("cluster-databases", \.clusterDatabases, .integer(1...1024), .immutable)
-            .meaning("The number of databases in cluster mode."),
+        Directive("cluster-databases", \.clusterDatabases, .databaseCount, .immutable)
+            .meaning("The number of databases in cluster mode. If it is not set, the gateway has 16."),
         Directive("cluster-slot-migration-log-max-len", \.slotMigrationLogLength, .integer(0...Int.max))
             .meaning("The number of finished migrations that CLUSTER GETSLOTMIGRATIONS shows."),
         Directive("slot-migration-bandwidth", \.slotMigrationBytesPerSecond, .memory(0...Int.max))

@@ -46,7 +46,11 @@ enum ConfigCommands {
         call.reply.map(found.count)
         for (name, value) in found {
             name.withBytes { call.reply.bulk($0) }
-            value.withBytes { call.reply.bulk($0) }
+            if call.executor.isRouted, name.withBytes({ $0.isWord("databases") || $0.isWord("cluster-databases") }) {
+                call.reply.bulk(Int64(call.selectableDatabaseCount))
+            } else {
+                value.withBytes { call.reply.bulk($0) }
+            }
         }
     }
 

@@ -21,6 +21,7 @@ struct KeyMover {
             try cluster.connection(to: other).call("CLUSTER", "SETSLOT", slot, "STABLE")
         }
         if let owner {
+            try cluster.connection(to: owner).useGatewayDatabases()
             try mark(slot, "MIGRATING", heir.id, on: owner)
             // Clients use the owner's copy of a key as long as it exists, so that copy wins.
             try moveKeys(of: slot, from: owner, to: heir, replacing: true)

@@ -115,9 +115,15 @@ package final class Connection: @unchecked Sendable {
     /// Selects a database, unless it is selected.
     package func select(_ database: Int) throws {
         guard database != self.database else { return }
-        try call("SELECT", database)
+        if try attempt("SELECT", database).error != nil {
+            try useGatewayDatabases()
+            try call("SELECT", database)
+        }
         self.database = database
     }
+
+    /// Opens the databases of the gateway on the ordinary port. Other servers have none, and may refuse this.
+    func useGatewayDatabases() throws { _ = try attempt("CLIENT", "CAPA", "databases") }
 
     /// Returns the fields of INFO.
     package func info(_ section: String = "default") throws -> InfoFields { InfoFields(try call("INFO", section)) }

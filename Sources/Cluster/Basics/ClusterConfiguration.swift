@@ -85,6 +85,7 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var seeds: [SeedNode] = []
     /// Whether only nodes with the `cluster-secret` or a trusted certificate can use the bus.
     public var isBusAuthenticated = false
+    public var capabilities: Capabilities = []
     public var autopilot = AutopilotSettings()
     /// `cluster-voters all`.
     public var allNodesVote = false

@@ -100,7 +100,7 @@ extension ClusterCore {
     private var membershipMark: MembershipMark? {
         guard !configuration.usesClassicMembership else { return nil }
         var mark = MembershipMark(cluster: identity.cluster, run: standing.run)
-        mark.status.insert(.knowsTransactions)
+        mark.status = [.knowsTransactions, MembershipMark.Status(rawValue: configuration.capabilities.rawValue)]
         if isInStep { mark.status.insert(.isInStep) }
         if standing.isNew { mark.status.insert(.isNew) }
         if isFree { mark.flags.insert(.isFree) }

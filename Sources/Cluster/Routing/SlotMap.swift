@@ -23,6 +23,8 @@ public final class SlotMap: Sendable {
         public let id: NodeID
         public let host: String
         public let busPort: Int
+        /// Nil for this node, and for one that has sent no packet since this one has started.
+        public let capabilities: Capabilities?
     }
 
     @usableFromInline let dispositions: [UInt8]
@@ -87,7 +89,8 @@ public final class SlotMap: Sendable {
                 index: index,
                 id: state.nodes[index].id,
                 host: state.nodes[index].ip,
-                busPort: Int(state.nodes[index].busPort)
+                busPort: Int(state.nodes[index].busPort),
+                capabilities: state.nodes[index].reported.capabilities
             )
         }
         let isServing = state.health == .ok && undecided.refused.isEmpty

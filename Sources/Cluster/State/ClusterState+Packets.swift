@@ -154,6 +154,11 @@ extension ClusterState {
         }
         adoptEpochs(header, from: index)
         voter.adoptHandOverFlags(header, from: index, &core)
+        let capabilities = header.membership?.capabilities ?? []
+        if core.nodes[index].reported.capabilities != capabilities {
+            core.nodes[index].reported.capabilities = capabilities
+            if !core.configuration.capabilities.isEmpty { core.schedule(.slotMap) }
+        }
         let lacksTransactions = header.membership?.status.contains(.knowsTransactions) != true
         if core.nodes[index].reported.lacksTransactions != lacksTransactions {
             core.nodes[index].reported.lacksTransactions = lacksTransactions

@@ -250,7 +250,7 @@ extension Call {
     /// bound is not checked, so that the caller can reply with the error for cluster mode.
     func databaseNumber(_ index: Int) throws(CommandError) -> Int {
         let number = try integer32(index)
-        guard number >= 0, hasOneClusterDatabase || number < keyspace.databaseCount else { throw .databaseOutOfRange }
+        guard number >= 0, hasOneClusterDatabase || number < selectableDatabaseCount else { throw .databaseOutOfRange }
         return number
     }
 }

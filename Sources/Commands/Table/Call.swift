@@ -20,6 +20,8 @@ public protocol CallHost: AnyObject {
     var isClusterEnabled: Bool { get }
     /// Whether the command comes from a client of the gateway.
     var isRouted: Bool { get }
+    /// Nil if the client may use all databases.
+    var selectableDatabaseCount: Int? { get }
     func presence(ofSlot slot: Int) -> SlotPresence
     /// Whether a command that reaches beyond its keys may use keys of other slots.
     var mayUseAnySlot: Bool { get }
@@ -58,6 +60,7 @@ public protocol CallHost: AnyObject {
 
 extension CallHost {
     public var isRouted: Bool { false }
+    public var selectableDatabaseCount: Int? { nil }
     public func presence(ofSlot slot: Int) -> SlotPresence { .served }
     public var isInScript: Bool { false }
     public var isReplaying: Bool { false }
@@ -255,9 +258,11 @@ public final class Call {
     public var keyspace: Keyspace { hold.any }
 
     public var databaseCount: Int { partitions.databaseCount }
+    /// The databases that the client may name.
+    public var selectableDatabaseCount: Int { host.selectableDatabaseCount ?? databaseCount }
     /// Whether the node is in cluster mode and has only one database. Commands that name another database are then
     /// refused with the errors of Redis Cluster.
-    public var hasOneClusterDatabase: Bool { isClusterEnabled && databaseCount == 1 && !host.isRouted }
+    public var hasOneClusterDatabase: Bool { isClusterEnabled && selectableDatabaseCount == 1 && !host.isRouted }
     public var partitionCount: Int { partitions.count }
 
     /// Returns the entry of `key` for a command that reads, and counts a hit or a miss.

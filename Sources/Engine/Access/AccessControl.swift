@@ -37,7 +37,9 @@ public struct AccessControl {
     /// Records the database if the queued command is SELECT, so that the next commands are checked for this database.
     func noteQueuedSelect(_ command: Command, _ arguments: Arguments, _ session: Session) {
         guard command.traits.contains(.selectsDatabase), let number = parseInteger(arguments[1]) else { return }
-        if number >= 0, number < executor.call.databaseCount { session.transaction?.selectedDatabase = Int(number) }
+        if number >= 0, number < executor.call.selectableDatabaseCount {
+            session.transaction?.selectedDatabase = Int(number)
+        }
     }
 
     /// Makes the same check as `accessRefusal`, but adds nothing to the ACL log.

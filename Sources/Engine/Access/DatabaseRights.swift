@@ -14,8 +14,7 @@ struct DatabaseRights {
 
     /// - Parameter numbers: the parts of `db=0,1`.
     init(_ numbers: [ArraySlice<UInt8>], _ context: RuleContext) throws(RuleError) {
-        let configuration = context.configuration
-        databaseCount = configuration.isClusterEnabled ? configuration.clusterDatabases : configuration.databases
+        databaseCount = context.configuration.databaseCounts.usable
         for text in numbers {
             guard let number = Array(text).withBytes({ parseInteger($0) }) else { throw .syntax }
             guard number >= 0, number <= Int32.max else { throw .databaseOutOfRange }

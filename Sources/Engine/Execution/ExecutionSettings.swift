@@ -14,6 +14,7 @@ public struct ExecutionSettings {
     /// Otherwise a batch of them could be mistaken for one slow command.
     private static let leastExactMicroseconds: Int64 = 500
 
+    public let databaseCounts: DatabaseCounts
     let bulkByteCount: Int
     public let queryBufferByteCount: Int
     /// The hard limit for the output of a normal client, in bytes; `Int.max` for none. A client with more is closed.
@@ -69,6 +70,7 @@ public struct ExecutionSettings {
     let redisVersion: String
 
     public init(_ configuration: borrowing Configuration, _ ticks: Ticks) {
+        databaseCounts = configuration.databaseCounts
         bulkByteCount = configuration.protoMaxBulkLength
         queryBufferByteCount = configuration.clientQueryBufferLimit
         let limit = configuration.clientOutputBufferLimits[.normal].hardBytes

@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 public import ApusCommands
+internal import ApusConfiguration
 public import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScripting
@@ -254,6 +255,20 @@ extension Executor {
     /// Whether a command may use keys of several slots. Those of a file or of the primary always may, because they can
     /// have run with `cluster-allow-cross-slot`.
     var allowsCrossSlot: Bool { slotMap?.singleShard.allowsCrossSlot != false || isRouted }
+
+    /// Returns the number of databases that a session may select.
+    public func databaseCount(for session: Session) -> Int {
+        let counts = settings.databaseCounts
+        guard counts.ordinary < counts.allocated else { return call.databaseCount }
+        guard session.isRouted else {
+            return isReplaying || session.usesGatewayDatabases ? counts.usable : counts.ordinary
+        }
+        // A member that has been silent since the start must not make SELECT fail, which some clients ignore.
+        let isLacking = slotMap?.members.contains { $0.capabilities?.contains(.gatewayDatabases) == false }
+        return isLacking == true ? counts.ordinary : counts.gateway
+    }
+
+    public var selectableDatabaseCount: Int? { session.map(databaseCount) }
 
     public func presence(ofSlot slot: Int) -> SlotPresence {
         guard let map = slotMap, !map.servesHere(slot) else { return .served }

@@ -124,6 +124,6 @@ struct SlotRouting {
     }
 
     private func database(named number: Bytes) -> Int? {
-        parseInteger(number).flatMap { $0 >= 0 && $0 < executor.call.databaseCount ? Int($0) : nil }
+        parseInteger(number).flatMap { $0 >= 0 && $0 < executor.call.selectableDatabaseCount ? Int($0) : nil }
     }
 }

@@ -41,6 +41,8 @@ open class Session {
     public final var isNoTouch = false { didSet { profileDidChange() } }
     /// Whether the client has sent CLIENT CAPA redirect.
     public final var followsRedirections = false
+    /// Whether the client has sent CLIENT CAPA databases, as tools do that move or copy the keys of the gateway.
+    public final var usesGatewayDatabases = false
     public final var replyMode = ReplyMode.on
     /// The commands after MULTI.
     public final var transaction: Transaction?

@@ -72,7 +72,7 @@ package enum SessionCommands {
     ) { call throws(CommandError) in
         let index = try call.integer32(1)
         if call.hasOneClusterDatabase, index != 0 { throw .text("ERR SELECT is not allowed in cluster mode") }
-        guard index >= 0, index < call.databaseCount else { throw .databaseOutOfRange }
+        guard index >= 0, index < call.selectableDatabaseCount else { throw .databaseOutOfRange }
         call.session.database = index
         call.database = index
         call.reply.ok()

@@ -44,7 +44,7 @@ final class CrossShardJob: GatewayJob {
         let request = TransactionRequest(
             commands,
             in: client.session.database,
-            of: gateway.executor.core.partitions.databaseCount
+            of: gateway.executor.databaseCount(for: client.session)
         )
         self.queuedCount = queuedCount
         self.transport = transport

@@ -182,8 +182,9 @@ enum ClientCommands {
         scope: .nothing,
         syntax: "<capability>..."
     ) { call throws(CommandError) in
-        for index in 2..<call.arguments.count where call.arguments[index].isWord("REDIRECT") {
-            call.session.followsRedirections = true
+        for index in 2..<call.arguments.count {
+            if call.arguments[index].isWord("REDIRECT") { call.session.followsRedirections = true }
+            if call.arguments[index].isWord("DATABASES") { call.session.usesGatewayDatabases = true }
         }
         call.reply.ok()
     }

@@ -179,6 +179,7 @@ enum ClusterSlotCommands {
             guard call.executor.isFollowing else { return call.reply.ok() }  // nodes.conf is newer than a file.
             return try call.administer { $0.state.followSetSlot(slot, action, at: $0.now) }
         }
+        if case .migrating = action { try requireReachableKeys(in: slot, call) }
         // NODE depends on the number of keys, and MIGRATING on the absence of reserved ones.
         let holdsWrites =
             switch action {
@@ -191,6 +192,19 @@ enum ClusterSlotCommands {
             try migrations.requireNone()
             try context.state.setSlot(slot, action, at: context.now)
         }
+    }
+
+    /// A tool that knows only database 0 would leave the other keys behind, and they would be dropped with the slot.
+    private static func requireReachableKeys(in slot: Int, _ call: Call) throws(CommandError) {
+        let keyspace = call.keyspace(ofSlot: slot)
+        guard
+            (call.selectableDatabaseCount..<call.databaseCount).contains(where: {
+                keyspace.count(inSlot: slot, of: $0) > 0
+            })
+        else { return }
+        throw .text(
+            "ERR The slot has keys in other databases of the gateway. Move it with apus cluster or CLUSTER MIGRATESLOTS"
+        )
     }
 
     /// Sends CLUSTER SETSLOT to the replicas, and delays the reply until they have it, for at most `timeout`

@@ -69,6 +69,7 @@ enum MigrateCommand {
             timeoutMilliseconds: options.timeoutMilliseconds,
             replaces: options.replaces,
             asks: call.isClusterEnabled,
+            usesGatewayDatabases: call.session.usesGatewayDatabases,
             keyCopies: keyCopies
         )
         // With COPY, other commands need not wait for the keys. The target gets the values that were copied here.

@@ -67,7 +67,7 @@ extension DebugCommands {
         syntax: "<dbid:integer>"
     ) { call throws(CommandError) in
         let database = Int(try call.integer(2))
-        guard (0..<call.databaseCount).contains(database) else { throw .text("ERR Out of range database") }
+        guard (0..<call.selectableDatabaseCount).contains(database) else { throw .text("ERR Out of range database") }
         let keyspaces = call.keyspaces
         call.reply.verbatim(
             """

@@ -83,11 +83,16 @@ public struct RDBKey: Sendable {
 
     /// Decodes the value and stores it in `keyspace`, unless the key exists there.
     ///
-    /// - Parameter isStaged: whether to store the key in a staged database, which clients do not see until it replaces
-    ///   the current one.
-    public func load(into keyspace: Keyspace, isStaged: Bool = false) throws(RDBFileError) -> Loading {
-        guard database < keyspace.databaseCount else {
-            throw RDBFileError(.missingDatabase(database, count: keyspace.databaseCount), at: offset)
+    /// - Parameters:
+    ///   - databaseCount: the databases that may have keys; nil for all.
+    ///   - isStaged: whether to store the key in a staged database, which clients do not see until it replaces the
+    ///     current one.
+    public func load(into keyspace: Keyspace, databaseCount: Int? = nil, isStaged: Bool = false) throws(RDBFileError)
+        -> Loading
+    {
+        let count = databaseCount ?? keyspace.databaseCount
+        guard database < count else {
+            throw RDBFileError(.missingDatabase(database, count: count), at: offset)
         }
         let database = isStaged ? keyspace.staged(database) : database
         return try withName { (name) throws(RDBFileError) in

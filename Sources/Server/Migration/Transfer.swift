@@ -59,6 +59,8 @@ package final class Transfer: @unchecked Sendable {
     let replaces: Bool
     /// Whether RESTORE-ASKING is sent instead of RESTORE: in cluster mode, where the target may be importing the slot.
     let asks: Bool
+    /// Whether the target must be asked to open the databases of its gateway.
+    let usesGatewayDatabases: Bool
     package let keyCopies: [KeyCopy]
     package var result = Result()
 
@@ -68,6 +70,7 @@ package final class Transfer: @unchecked Sendable {
         timeoutMilliseconds: Int64,
         replaces: Bool,
         asks: Bool,
+        usesGatewayDatabases: Bool = false,
         keyCopies: [KeyCopy]
     ) {
         self.target = target
@@ -75,6 +78,7 @@ package final class Transfer: @unchecked Sendable {
         self.timeoutMilliseconds = timeoutMilliseconds
         self.replaces = replaces
         self.asks = asks
+        self.usesGatewayDatabases = usesGatewayDatabases
         self.keyCopies = keyCopies
     }
 }

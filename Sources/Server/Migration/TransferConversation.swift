@@ -22,6 +22,8 @@ struct TransferConversation {
 
     private enum Question: Equatable {
         case introduction
+        /// Its answer does not matter, because that of SELECT follows.
+        case capability
         case selection
         case keyCopy(Int)
     }
@@ -37,6 +39,10 @@ struct TransferConversation {
             expected.append(.introduction)
         }
         if transfer.database != database {
+            if transfer.usesGatewayDatabases {
+                appendCommand(["CLIENT", "CAPA", "databases"].map { Array($0.utf8) })
+                expected.append(.capability)
+            }
             appendCommand([Array("SELECT".utf8), Array("\(transfer.database)".utf8)])
             expected.append(.selection)
         }
@@ -59,8 +65,11 @@ struct TransferConversation {
         }
         let question = expected.removeFirst()
         let isRefusal = kind == UInt8(ascii: "-")
-        if isRefusal, result.failure == nil { result.failure = .refused(Array(line.dropFirst())) }
+        if isRefusal, question != .capability, result.failure == nil {
+            result.failure = .refused(Array(line.dropFirst()))
+        }
         switch question {
+        case .capability: break
         case .introduction, .selection:
             if question == .selection { database = isRefusal ? nil : transfer.database }
             guard expected.isEmpty else { return }

@@ -129,7 +129,7 @@ package struct ClientFilter: Sendable {
             }
             return { text.isEmpty || $0.followsRedirections }
         case "DB":
-            let last = call.databaseCount - 1
+            let last = call.selectableDatabaseCount - 1
             guard let number = parseInteger(value) else {
                 throw ParsingError(text: "ERR \(option) is not an integer or out of range")
             }

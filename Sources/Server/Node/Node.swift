@@ -101,7 +101,7 @@ package final class Node: @unchecked Sendable {
             table: table,
             ticks: .processor,
             databaseCount: configuration.databases,
-            clusterDatabaseCount: configuration.clusterDatabases,
+            clusterDatabaseCount: configuration.databaseCounts.allocated,
             isClusterEnabled: configuration.isClusterEnabled,
             seed: configuration.hashSeed.isEmpty
                 ? .random(in: 0 ... .max) : configuration.hashSeed.withBytes { CRC64.checksum(of: $0) },

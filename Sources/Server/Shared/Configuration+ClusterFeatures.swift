@@ -3,8 +3,6 @@
 package import ApusConfiguration
 
 extension Configuration {
-    /// Whether only nodes with the secret or with a trusted certificate can use the bus.
-    var isBusAuthenticated: Bool { tls.encryptsCluster || !clusterSecret.isEmpty || !clusterSecretFile.isEmpty }
 
     /// Throws if the autopilot, `cluster-voters all`, the gateway or `cluster-allow-cross-slot` is on, and something
     /// rules it out.

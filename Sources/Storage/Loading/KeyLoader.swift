@@ -181,6 +181,7 @@ extension Storage {
         var failure: RDBFileError?
         var tally = LoadingTally()
         let names = KeyBatch()
+        let usableCount = executor.settings.databaseCounts.usable
         executor.withPartitions(.only(partition)) {
             let keyspace = executor.call.keyspace(ofSlot: partition)
             // A key that has expired must be found, so that it is not stored twice.
@@ -196,7 +197,7 @@ extension Storage {
                     if index % KeyBatch.capacity == 0 {
                         prefetch(keys[index...].prefix(KeyBatch.capacity), names, keyspace, isStaged: isStaged)
                     }
-                    switch try key.load(into: keyspace, isStaged: isStaged) {
+                    switch try key.load(into: keyspace, databaseCount: usableCount, isStaged: isStaged) {
                     case .done: tally.keyCount += 1
                     case .duplicate: tally.duplicateCount += 1
                     case .empty:

@@ -1,0 +1,17 @@
+// The abilities that a node announces in each header. Other members rely on one only after that.
+
+/// The bits share a byte with `MembershipMark.Status`.
+public struct Capabilities: OptionSet, Sendable {
+    public let rawValue: UInt8
+
+    public init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// The node can hold the 16 databases that a gateway has by default.
+    public static let gatewayDatabases = Capabilities(rawValue: 0x10)
+    /// The node accepts gateway links whose bytes are signed with `cluster-secret`.
+    public static let signedLinks = Capabilities(rawValue: 0x20)
+}
+
+extension MembershipMark {
+    var capabilities: Capabilities { Capabilities(rawValue: status.rawValue & 0xF0) }
+}
