@@ -7,6 +7,7 @@ package import ApusProtocol
 package protocol LinkConnection: AnyObject {
     var output: ReplyBuffer { get }
     var unread: Bytes { get }
+    var unsentByteCount: Int { get }
     var isConnecting: Bool { get }
     var isClosed: Bool { get }
     var failure: LinkError? { get }

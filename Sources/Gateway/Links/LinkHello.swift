@@ -2,31 +2,39 @@
 // So it needs the bus's secret or certificate, and no client can send it.
 //
 //     "GATEWAY1"   id of the entry node (40 digits)   id of the owner (40 digits)
+//
+// After "GATEWAY2", which needs `Capabilities.signedLinks`, both ends go on signing their bytes.
 
 package import ApusCluster
 
 package struct LinkHello: Equatable {
     /// No packet of the bus begins like this.
-    private static let signature = Array("GATEWAY1".utf8)
+    private static func signature(isSigned: Bool) -> [UInt8] { Array((isSigned ? "GATEWAY2" : "GATEWAY1").utf8) }
 
     package let entry: NodeID
     package let owner: NodeID
+    package let isSigned: Bool
 
-    package init(entry: NodeID, owner: NodeID) {
+    package init(entry: NodeID, owner: NodeID, isSigned: Bool = false) {
         self.entry = entry
         self.owner = owner
+        self.isSigned = isSigned
     }
 
     package init?(_ bytes: [UInt8]) {
-        let ids = bytes.dropFirst(Self.signature.count)
-        guard bytes.starts(with: Self.signature), ids.count == 2 * NodeID.textLength,
+        let isSigned = bytes.starts(with: Self.signature(isSigned: true))
+        let signature = Self.signature(isSigned: isSigned)
+        let ids = bytes.dropFirst(signature.count)
+        guard bytes.starts(with: signature), ids.count == 2 * NodeID.textLength,
             let entry = NodeID(digits: ids.prefix(NodeID.textLength)),
             let owner = NodeID(digits: ids.suffix(NodeID.textLength))
         else { return nil }
-        self.init(entry: entry, owner: owner)
+        self.init(entry: entry, owner: owner, isSigned: isSigned)
     }
 
-    package var encoded: [UInt8] { Self.signature + entry.description.utf8 + owner.description.utf8 }
+    package var encoded: [UInt8] {
+        Self.signature(isSigned: isSigned) + entry.description.utf8 + owner.description.utf8
+    }
 
     /// Returns the frame with which an owner refuses a link for now.
     package static func refusal(because reason: String) -> [UInt8] {
@@ -39,8 +47,10 @@ package protocol LinkGreeting: AnyObject {
     var firstBytes: [UInt8] { get }
     /// Whether the hello was sent, so that frames follow.
     var isComplete: Bool { get }
-    /// Whether the secrets of this node have changed since, so that the owner may stop trusting the link.
+    /// Whether a new link would be greeted differently, for example because the secret has changed.
     var isOutdated: Bool { get }
     /// Returns the answer to bytes of the owner; nil if the owner has not proved the secret.
     func answer(to bytes: [UInt8]) -> [UInt8]?
+    /// Returns a connection that wraps the present one from the hello on; nil if the frames travel as they are.
+    func connectionForFrames() -> (any LinkConnection)?
 }

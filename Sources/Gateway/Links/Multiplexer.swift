@@ -75,7 +75,7 @@ final class Multiplexer {
     /// Gives the waiting streams a turn each, and writes to the socket.
     func flush() {
         if !queue.isEmpty { serveQueue() }
-        if !output.isEmpty { link?.flush() }
+        if let link, link.unsentByteCount > 0 { link.flush() }
     }
 
     private func serveQueue() {

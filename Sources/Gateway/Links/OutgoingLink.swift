@@ -155,6 +155,9 @@ final class OutgoingLink {
             guard let answer = greeting.answer(to: link.unread.array) else { return refuse() }
             link.take(byteCount: link.unread.count)
             answer.withBytes(link.output.append)
+            if greeting.isComplete, case .opening(_, let since) = state, let signed = greeting.connectionForFrames() {
+                state = .opening(Multiplexer(signed), since: since)
+            }
         } else {
             var ending: String?
             do { try multiplexer.receive { handle($0, ending: &ending) } } catch {
@@ -260,6 +263,7 @@ extension LinkError {
         switch self {
         case .system(let error): error.reason
         case .tls(let error): error.description
+        case .malformed: "its bytes were changed on their way"
         default: "the connection was closed"
         }
     }

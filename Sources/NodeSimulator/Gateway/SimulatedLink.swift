@@ -14,6 +14,7 @@ final class SimulatedLink {
         fileprivate var token: Poller.Token = 0
 
         var unread: Bytes { input.bytes }
+        var unsentByteCount: Int { output.count }
         var isConnecting: Bool { false }
         var isClosed: Bool { failure != nil }
 
@@ -49,6 +50,7 @@ final class SimulatedLink {
         var isComplete: Bool { true }
         var isOutdated: Bool { false }
         func answer(to bytes: [UInt8]) -> [UInt8]? { [] }
+        func connectionForFrames() -> (any LinkConnection)? { nil }
     }
 
     let entry = End()

@@ -262,6 +262,7 @@ final class BusNetwork: @unchecked Sendable {
     private func passToGateway(_ link: LinkID, _ socket: BusSocket, _ hello: LinkHello) {
         guard sockets[link] === socket, let proven = socket.provenSecrets else { return }
         let transport = socket.transport
+        let session = hello.isSigned ? socket.session : nil
         let refusal: String? =
             if proven.isEmpty && !transport.isPeerCertified {
                 "it has neither cluster-secret nor tls-cluster"
@@ -272,14 +273,17 @@ final class BusNetwork: @unchecked Sendable {
                 "it does not know this node as a member"
             } else { nil }
         if let refusal {
-            _ = socket.send(LinkHello.refusal(because: refusal))
+            let frame = LinkHello.refusal(because: refusal)
+            _ = socket.send((try? session?.sign(frame)) ?? frame)
             close(link)
         } else {
             sockets[link] = nil
             flow.forget(link)
             port.poller.unwatch(transport.file)
             node.core.post(
-                .performWithoutKeys { $0.worker.adoptGatewayLink(transport, from: hello.entry, secrets: proven) },
+                .performWithoutKeys {
+                    $0.worker.adoptGatewayLink(transport, from: hello.entry, secrets: proven, signedBy: session)
+                },
                 to: node.nextWorker()
             )
         }

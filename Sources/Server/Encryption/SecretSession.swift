@@ -13,8 +13,8 @@
 internal import ApusProtocol
 internal import ApusSystem
 
-/// Thread: one.
-final class SecretSession {
+/// Thread: one at a time. A link of the gateway takes its session to a worker.
+final class SecretSession: @unchecked Sendable {
     enum Role { case opener, acceptor }
 
     /// The other end has no common secret, or its bytes were changed. The link must be closed.
@@ -68,7 +68,8 @@ final class SecretSession {
             answer += try establish(with: proofs)
         }
         var packets: [UInt8] = []
-        while let record = try takeRecord(from: &rest) { packets += record }
+        let count = try Array(rest).withBytes { records throws(Refusal) in try verify(records) { packets.append($0) } }
+        rest = rest.dropFirst(count)
         return (answer, packets)
     }
 
@@ -76,13 +77,7 @@ final class SecretSession {
     func sign(_ packets: [UInt8]) throws(Refusal) -> [UInt8] {
         var records: [UInt8] = []
         records.reserveCapacity(packets.count + 4 + Self.codeLength)
-        for start in stride(from: 0, to: packets.count, by: Self.longestRecord) {
-            let part = packets[start...].prefix(Self.longestRecord)
-            guard let code = signers?.sending.nextCode(for: part) else { throw Refusal() }
-            records += bigEndian(UInt64(part.count)).suffix(4)
-            records += part
-            records += code.prefix(Self.codeLength)
-        }
+        try packets.withBytes { packets throws(Refusal) in try sign(packets) { records.append($0) } }
         return records
     }
 
@@ -121,18 +116,37 @@ final class SecretSession {
 
     // MARK: Records
 
-    /// Nil if more bytes must arrive first.
-    private func takeRecord(from bytes: inout ArraySlice<UInt8>) throws(Refusal) -> ArraySlice<UInt8>? {
-        var rest = bytes
-        guard let length = rest.take(4)?.reduce(0, { $0 << 8 | Int($1) }) else { return nil }
-        guard (1...Self.longestRecord).contains(length) else { throw Refusal() }
-        guard let record = rest.take(length), let code = rest.take(Self.codeLength) else { return nil }
-        guard let expected = signers?.receiving.nextCode(for: record),
-            MessageAuthenticator.areEqual(Array(expected.prefix(Self.codeLength)), Array(code))
-        else { throw Refusal() }
-        bytes = rest
-        return record
+    /// Passes the records for `bytes` to `write`, piece by piece. The session must be established.
+    func sign(_ bytes: Bytes, _ write: (Bytes) -> Void) throws(Refusal) {
+        for start in stride(from: 0, to: bytes.count, by: Self.longestRecord) {
+            let part = bytes[start..<min(bytes.count, start + Self.longestRecord)]
+            guard let code = signers?.sending.nextCode(for: part) else { throw Refusal() }
+            bigEndian(UInt64(part.count)).withBytes { write($0[4..<8]) }
+            write(part)
+            code.withBytes { write($0[0..<Self.codeLength]) }
+        }
     }
+
+    /// Passes the content of each complete record to `accept`, and returns the number of bytes that these records have.
+    func verify(_ records: Bytes, _ accept: (Bytes) -> Void) throws(Refusal) -> Int {
+        var offset = 0
+        while records.count - offset >= 4 {
+            let length = Int(records.word32(at: offset).byteSwapped)
+            guard (1...Self.longestRecord).contains(length) else { throw Refusal() }
+            let end = offset + 4 + length
+            guard end + Self.codeLength <= records.count else { break }
+            let content = records[offset + 4..<end]
+            guard var expected = signers?.receiving.nextCode(for: content) else { throw Refusal() }
+            expected.removeLast(expected.count - Self.codeLength)
+            guard MessageAuthenticator.areEqual(expected, records[end..<end + Self.codeLength].array) else {
+                throw Refusal()
+            }
+            accept(content)
+            offset = end + Self.codeLength
+        }
+        return offset
+    }
+
 }
 
 /// Numbers the records of one direction.
@@ -145,9 +159,9 @@ private struct RecordSigner {
         self.authenticator = authenticator
     }
 
-    mutating func nextCode(for record: ArraySlice<UInt8>) -> [UInt8]? {
+    mutating func nextCode(for record: Bytes) -> [UInt8]? {
         count += 1
-        return Array(record).withBytes { authenticator.code(of: bigEndian(count), $0) }
+        return authenticator.code(of: bigEndian(count), record)
     }
 }
 

@@ -46,12 +46,20 @@ extension Worker {
 
     /// Takes over a link that an entry node has opened on the port of the bus.
     ///
-    /// - Parameter secrets: those that the entry node has proved.
-    func adoptGatewayLink(_ transport: Transport, from entry: NodeID, secrets: [[UInt8]]) {
+    /// - Parameters:
+    ///   - secrets: those that the entry node has proved.
+    ///   - session: nil if the frames are not signed.
+    func adoptGatewayLink(
+        _ transport: Transport,
+        from entry: NodeID,
+        secrets: [[UInt8]],
+        signedBy session: SecretSession?
+    ) {
         let link = Link(transport)
         let isLocal = Socket.peer(of: transport.file)?.isLoopback == true
         if isLocal { Socket.expectNoCongestion(transport.file) }
-        let token = needGateway().accept(link, from: entry, isLocal: isLocal) { [node] in
+        let connection: any LinkConnection = session.map { SignedConnection(link, $0, node.log) } ?? link
+        let token = needGateway().accept(connection, from: entry, isLocal: isLocal) { [node] in
             node.busSecrets.withLock { $0.standing(of: secrets) != .invalid }
         }
         if !poller.watch(transport.file, token: token) { link.close() }
@@ -96,17 +104,21 @@ extension Worker: GatewayHost {
         guard let own = core.conditions.current.slotMap?.ownID, !member.host.isEmpty, member.busPort != 0 else {
             throw SystemError("its address is unknown", code: 0)
         }
+        // Only its packets tell whether the link can be signed.
+        guard member.capabilities != nil else { throw SystemError("it has not answered on the bus yet", code: 0) }
         let address = SocketAddress(host: member.host, port: member.busPort)
         let link = try Link(to: address, node.encryption.clusterConnector(configuration))
         guard poller.watch(link.transport.file, token: token) else { throw SystemError("epoll_ctl") }
         if address.isLoopback { Socket.expectNoCongestion(link.transport.file) }
         return (
-            link, GatewayGreeting(LinkHello(entry: own, owner: member.id)) { [node] in node.busSecrets.withLock { $0 } }
+            link, GatewayGreeting(from: own, to: member, on: link, self)
         )
     }
 
     package func unwatch(_ connection: any LinkConnection) {
-        if let link = connection as? Link { poller.unwatch(link.transport.file) }
+        if let link = (connection as? SignedConnection)?.link ?? connection as? Link {
+            poller.unwatch(link.transport.file)
+        }
     }
 
     package func profile(of session: Session) -> ClientProfile {
