@@ -2,10 +2,13 @@
 
 extension Kind where Value == [String] {
     /// The addresses to listen on. Without an address, the server accepts no TCP clients.
-    static var addresses: Kind {
+    static var addresses: Kind { list(tooLong: "Too many bind addresses specified.") }
+
+    /// At most 16 words.
+    static func list(tooLong: String) -> Kind {
         Kind(
             several: { (arguments, _) throws(Refusal) in
-                guard arguments.count <= 16 else { throw Refusal("Too many bind addresses specified.") }
+                guard arguments.count <= 16 else { throw Refusal(tooLong) }
                 let addresses = arguments.map { String(decoding: $0, as: UTF8.self) }
                 return addresses == [""] ? [] : addresses
             },

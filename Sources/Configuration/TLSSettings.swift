@@ -25,6 +25,8 @@ public struct TLSSettings: Equatable, Sendable {
     public var httpEncryption = HTTPSettings.Encryption.auto
     public var clientAuthentication = Authentication.yes
     public var userField = UserField.off
+    /// Empty if each certificate of the authority is valid on the bus.
+    public var memberNames: [String] = []
     public var reloadSeconds = 0
     public var authorityFolder = ""
     public var authorityFile = ""
@@ -69,6 +71,8 @@ extension Directive {
             .meaning("The port for clients that use TLS; 0 turns it off."),
         Directive("tls-cluster", \.tls.encryptsCluster, .boolean)
             .meaning("Uses TLS between the nodes of a cluster."),
+        Directive("tls-cluster-names", \.tls.memberNames, .list(tooLong: "Too many names specified."))
+            .meaning("The names in the certificates of members. Other certificates are refused on the bus."),
         Directive("tls-replication", \.tls.encryptsReplication, .boolean)
             .meaning("Uses TLS for the connection to the primary."),
         Directive("tls-auth-clients", \.tls.clientAuthentication, .choice)

@@ -6,6 +6,7 @@ internal import ApusEngine
 internal import ApusServer
 internal import ApusStorage
 internal import ApusTransactions
+internal import Synchronization
 
 extension NodeReading {
     var findings: [FindingKind] {
@@ -36,6 +37,7 @@ extension NodeReading {
             (.noReplica, cluster?.outlook.lacksReplica == true),
             (.noElectableReplica, cluster?.outlook.lacksCandidate == true),
             (.tooFewVoters, cluster?.outlook.lacksVoters == true),
+            (.openBus, isBusOpenToClients),
         ]
         return claims.filter(\.1).map(\.0)
     }
@@ -45,6 +47,14 @@ extension NodeReading {
         let (kinds, port) = (findings.map(\.rawValue), configuration.http.port)
         return "cluster_findings:\(kinds.isEmpty ? "none" : kinds.joined(separator: ","))\r\n"
             + (port == 0 ? "" : "cluster_console_port:\(port)\r\n")
+    }
+
+    /// Whether the certificate of any client can bypass the passwords, on a link that names another user.
+    private var isBusOpenToClients: Bool {
+        guard core.isClusterEnabled, configuration.tls.encryptsCluster, configuration.tls.memberNames.isEmpty,
+            configuration.clusterSecret.isEmpty, configuration.clusterSecretFile.isEmpty
+        else { return false }
+        return node.users.withLock { $0.all.contains { !$0.isOpen } }
     }
 
     private var isOutOfMemory: Bool {

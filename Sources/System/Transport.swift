@@ -22,6 +22,9 @@ package struct Transport: Sendable {
     /// Whether the peer has shown a valid certificate.
     package var isPeerCertified: Bool { tls?.peerCertificate != nil }
 
+    /// Whether `tls-cluster-names` lets the peer use the bus. The handshake must be complete.
+    package func mayBeMember(named names: [String]) -> Bool { names.isEmpty || tls?.isPeer(among: names) != false }
+
     /// With TLS, tells the server the name under which it is called. With `isChecked`, its certificate must have that
     /// name. Call this before any bytes are sent.
     package func expect(_ name: String, isChecked: Bool) throws { try tls?.expect(name, isChecked: isChecked) }

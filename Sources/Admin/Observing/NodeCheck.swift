@@ -73,6 +73,11 @@ struct NodeCheck {
                 "could not apply a change of its primary, so its data differ.",
                 "Its log names the change. Remove the cause, such as a lower limit or an older version, and restart it."
             )
+        case .openBus:
+            (
+                "has passwords, but lets each client with a certificate use its bus, and there act as any user.",
+                "Set `tls-cluster-names` or `cluster-secret` on all nodes."
+            )
         case .stuckTransaction:
             (
                 "holds commands back, because a transaction across shards has locked keys and does not end.",

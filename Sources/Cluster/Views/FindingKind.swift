@@ -28,6 +28,7 @@ package enum FindingKind: String, Sendable, Encodable {
     case noReplica = "no-replica"
     case noElectableReplica = "no-electable-replica"
     case tooFewVoters = "too-few-voters"
+    case openBus = "open-bus"
 
     // Only a survey of all nodes shows these.
     case unreachableNode = "unreachable-node"
@@ -50,7 +51,7 @@ package enum FindingKind: String, Sendable, Encodable {
             .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction:
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
-            .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked:
+            .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus:
             .warning
         }
     }

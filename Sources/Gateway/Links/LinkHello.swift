@@ -49,6 +49,8 @@ package protocol LinkGreeting: AnyObject {
     var isComplete: Bool { get }
     /// Whether a new link would be greeted differently, for example because the secret has changed.
     var isOutdated: Bool { get }
+    /// Whether the certificate of the owner is that of a member. Known when its first frame has arrived.
+    var isOwnerTrusted: Bool { get }
     /// Returns the answer to bytes of the owner; nil if the owner has not proved the secret.
     func answer(to bytes: [UInt8]) -> [UInt8]?
     /// Returns a connection that wraps the present one from the hello on; nil if the frames travel as they are.

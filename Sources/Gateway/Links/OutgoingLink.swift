@@ -191,7 +191,7 @@ final class OutgoingLink {
         if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
         switch frame.kind {
         case .data: streams[frame.stream]?.receive(frame.payload)
-        case .publish:
+        case .publish where isOpen:
             // The client may have left meanwhile.
             var reader = WireReader(frame.payload)
             guard let channel = try? reader.string(), let message = try? reader.string() else {
@@ -204,6 +204,9 @@ final class OutgoingLink {
         case .close: streams.removeValue(forKey: frame.stream)?.didEnd(CloseReason(frame.payload))
         case .pong:
             guard case .opening(let multiplexer, _) = state else { break }
+            guard greeting?.isOwnerTrusted != false else {
+                return ending = "its certificate has none of the tls-cluster-names"
+            }
             version = LinkVersion(announced: frame.payload)
             if version != .first { multiplexer.send(.ping, LinkVersion.announcement) }
             state = .open(multiplexer)

@@ -48,6 +48,7 @@ final class SimulatedLink {
     final class Greeting: LinkGreeting {
         var firstBytes: [UInt8] { [] }
         var isComplete: Bool { true }
+        var isOwnerTrusted: Bool { true }
         var isOutdated: Bool { false }
         func answer(to bytes: [UInt8]) -> [UInt8]? { [] }
         func connectionForFrames() -> (any LinkConnection)? { nil }

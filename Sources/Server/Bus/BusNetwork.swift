@@ -31,6 +31,7 @@ final class BusNetwork: @unchecked Sendable {
     private var plainAddresses: Set<String> = []
     /// Whether connections wait for a free descriptor. The poller does not report these connections again.
     private var isAcceptingLate = false
+    private var certificateWarnings = LogThrottle(linesPerSecond: 1)
     private var flow = BusFlow()
     private var received = [UInt8](repeating: 0, count: 64 * 1024)
 
@@ -42,7 +43,10 @@ final class BusNetwork: @unchecked Sendable {
     var hasSecret: Bool { secrets.present != nil }
 
     func configure(_ configuration: Configuration) {
-        self.configuration = configuration
+        let formerNames = exchange(&self.configuration, with: configuration).tls.memberNames
+        if configuration.tls.memberNames != formerNames {
+            for (link, socket) in sockets where socket.hasPackets { _ = checkCertificate(of: link, socket) }
+        }
         let former = secrets
         secrets.adopt(configuration, at: Clock.coarseMonotonicMilliseconds())
         guard secrets != former else { return }
@@ -154,6 +158,18 @@ final class BusNetwork: @unchecked Sendable {
         report(.linkRefused(link))
     }
 
+    /// Closes a link and returns false if its certificate is not that of a member.
+    private func checkCertificate(of link: LinkID, _ socket: BusSocket) -> Bool {
+        guard !socket.transport.mayBeMember(named: configuration.tls.memberNames) else { return true }
+        if certificateWarnings.admit(at: Clock.coarseMonotonicMilliseconds()) {
+            let peer = Socket.peer(of: socket.transport.file)?.description ?? "a peer"
+            node.log.warning("Cluster bus: the certificate of \(peer) has none of the tls-cluster-names")
+        }
+        close(link)
+        report(.linkClosed(link))
+        return false
+    }
+
     private func closeInvalidLinks() {
         plainAddresses = []
         for (link, socket) in sockets where socket.provenSecrets.map(secrets.standing) == .invalid { refuse(link) }
@@ -246,6 +262,7 @@ final class BusNetwork: @unchecked Sendable {
             if count < 0, errno == EINTR { continue }
             if count < 0, errno == EAGAIN { return }
             guard count > 0 else { return drop(link) }
+            guard socket.hasPackets || checkCertificate(of: link, socket) else { return }
             let packets = packets(in: received[..<count], on: link, socket)
             if !packets.isEmpty, !exchange(&socket.hasPackets, with: true), socket.address == nil,
                 let hello = LinkHello(packets)

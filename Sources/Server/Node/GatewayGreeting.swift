@@ -1,6 +1,7 @@
 // Opens a gateway link as a node opens a link of the bus: with the proofs of `cluster-secret`, if there is one.
 
 internal import ApusCluster
+internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusGateway
 internal import ApusLink
@@ -29,9 +30,10 @@ final class GatewayGreeting: LinkGreeting {
 
     var firstBytes: [UInt8] { session?.greeting ?? hello.encoded }
     var isComplete: Bool { session?.isEstablished ?? true }
+    var isOwnerTrusted: Bool { link.transport.mayBeMember(named: worker.configuration.tls.memberNames) }
 
     var isOutdated: Bool {
-        guard worker.node.busSecrets.withLock({ $0 }) == secrets else { return true }
+        guard worker.node.busSecrets.withLock({ $0 }) == secrets, isOwnerTrusted else { return true }
         guard wantsSignatures, !hello.isSigned else { return false }
         return worker.executor.slotMap?.members.contains { $0.id == hello.owner && $0.signsLinks } == true
     }

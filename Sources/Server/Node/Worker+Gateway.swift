@@ -59,8 +59,9 @@ extension Worker {
         let isLocal = Socket.peer(of: transport.file)?.isLoopback == true
         if isLocal { Socket.expectNoCongestion(transport.file) }
         let connection: any LinkConnection = session.map { SignedConnection(link, $0, node.log) } ?? link
-        let token = needGateway().accept(connection, from: entry, isLocal: isLocal) { [node] in
+        let token = needGateway().accept(connection, from: entry, isLocal: isLocal) { [unowned self] in
             node.busSecrets.withLock { $0.standing(of: secrets) != .invalid }
+                && transport.mayBeMember(named: configuration.tls.memberNames)
         }
         if !poller.watch(transport.file, token: token) { link.close() }
     }

@@ -58,6 +58,20 @@ package final class TLSConnection: @unchecked Sendable {
         }
     }
 
+    /// Whether the verified certificate of the peer has one of `names` as its common name, a DNS name or a URI. A name
+    /// that begins with a dot stands for all host names that end with it.
+    package func isPeer(among names: [String]) -> Bool {
+        guard let certificate = peerCertificate else { return false }
+        let flags = UInt32(X509_CHECK_FLAG_ALWAYS_CHECK_SUBJECT | X509_CHECK_FLAG_NO_WILDCARDS)
+        return names.contains { name in
+            certificate.uris.contains(Array(name.utf8))
+                || lock.withLock { _ in
+                    defer { ERR_clear_error() }
+                    return unsafe X509_check_host(SSL_get0_peer_certificate(handle), name, 0, flags, nil) == 1
+                }
+        }
+    }
+
     /// Why the peer's certificate was refused, in the words of OpenSSL; nil if it was not.
     var certificateProblem: CertificateProblem? {
         lock.withLock { _ in
