@@ -39,8 +39,8 @@ package final class Gateway {
     private var links: (outgoing: [OutgoingLink], incoming: [IncomingLink]) = ([], [])
     private var lastToken = Gateway.tokenBit
     private var forwarders: [Int64: Forwarder] = [:]
-    /// The sessions of inquiries have negative ids, which no client has.
-    private var lastInquiryID: Int64 = 0
+    /// The sessions of scatter jobs have negative ids, which no client has.
+    private var lastScatterID: Int64 = 0
     private var alerted: [Forwarder] = []
     private var timers = Heap<Forwarder.Timer>()
     private var recovery: (job: RecoveryJob, forwarder: Forwarder, session: Session)?
@@ -98,11 +98,11 @@ package final class Gateway {
         for client: Session,
         then completion: @escaping ([UInt8]) -> Void
     ) {
-        lastInquiryID -= 1
-        let session = Session(id: lastInquiryID, worker: executor.index, now: now)
+        lastScatterID -= 1
+        let session = Session(id: lastScatterID, worker: executor.index, now: now)
         let forwarder = Forwarder(session, self, as: host.profile(of: client))
         forwarders[session.id] = forwarder
-        let job = InquiryJob(audience, Request(words: words).encoded, session, completion)
+        let job = ScatterJob(audience, Request(words: words).encoded, session, completion)
         forwarder.begin(job, commandCount: 0, byteCount: 0)
     }
 

@@ -1,4 +1,4 @@
-"""Handshakes with the usual kinds of keys. With OpenSSL 3.0, they run with fewer decoders (Sources/CHandshake)."""
+"""Handshakes with the usual kinds of keys."""
 
 import os
 import ssl

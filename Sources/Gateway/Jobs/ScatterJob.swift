@@ -5,7 +5,7 @@ internal import ApusEngine
 internal import ApusProtocol
 
 /// Its forwarder belongs to no client, and ends with the job.
-final class InquiryJob: GatewayJob {
+final class ScatterJob: GatewayJob {
     /// Keeps the session of the forwarder alive.
     private let session: Session
     private let broadcast: Broadcast
