@@ -184,12 +184,11 @@ extension AppendOnlyFile {
     }
 
     private func dropWrites() {
-        disk.steps.removeAll { step in
-            guard case .write(_, let logOffset) = step else { return false }
+        for case .write(_, let logOffset) in disk.steps {
             disk.writtenOffset = logOffset
             writtenCounter.store(logOffset, ordering: .releasing)
-            return true
         }
+        disk.steps.removeAll { if case .write = $0 { true } else { false } }
     }
 
     private func setWaitsForBase(_ waits: Bool) {
