@@ -46,8 +46,7 @@ def test_a_changed_byte_reaches_neither_the_owner_nor_the_client(start, workers)
 
         assert is_error(entry.gateway.call("SET", "{b}", "price-100"))
         assert owner.call("GETSET", "{b}", "price-100") == large
-        entry.call("CONFIG", "SET", "gateway-timeout", 2000)
-        assert is_error(entry.gateway.call("GET", "{b}"), "CLUSTERDOWN")
+        assert is_error(entry.gateway.call("GET", "{b}"), "CLUSTERDOWN The command has not run: ")
 
         assert "changed on their way" in owner.log() and "changed on their way" in entry.log()
 

@@ -54,6 +54,8 @@ final class OutgoingLink {
     private var heardAt: Int64
     private var usedAt: Int64
     private var pingedAt: Int64?
+    /// When a signature was last wrong.
+    private var damagedAt: Int64?
     private var nextPingTime: Int64 = 0
 
     /// - Parameter own: the end of a link without a socket, if `node` is this one.
@@ -177,6 +179,11 @@ final class OutgoingLink {
     private func checkConnection() {
         guard let error = multiplexer?.link?.failure else { return }
         if isOpen || !isGreeted { close(because: error.reason) } else { refuse() }
+        guard case .malformed = error else { return }
+        // A read that is repeated would probably be changed again.
+        if let former = exchange(&damagedAt, with: gateway.now), gateway.now - former < gateway.timeout {
+            refusalCount = Self.refusalLimit
+        }
     }
 
     private func refuse() {
