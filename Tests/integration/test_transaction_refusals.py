@@ -67,12 +67,13 @@ class TestSilentHome:
             wait_for(lambda: "stuck-transaction" in participant.info()["cluster_findings"])
         wait_for(lambda: "stuck-transaction" not in participant.info()["cluster_findings"])
 
-    def test_clients_that_leave_free_their_places_and_write_nothing(self, cluster):
+    @pytest.mark.parametrize("count", [1, 10_000])
+    def test_clients_that_leave_free_their_places_and_write_nothing(self, cluster, count):
         _, participant, entry = cluster.primaries
         with cluster.undecided(wire := cluster.connect(entry)):
             leaving = [port.wire() for port in (participant, participant.gateway, entry.gateway)]
             for client in leaving:
-                client.send(command("SET", "{c}", 100))
+                client.send(command("SET", "{c}", 100) * count)
             wait_for_value(3, lambda: counter(participant, "commands_awaiting_reservations"))
 
             for client in leaving:

@@ -163,11 +163,32 @@ extension Worker {
 
     // MARK: Clients
 
+    /// The end of a connection arrives only after its unread requests. The sockets of a client that has left hold at
+    /// most
+    /// a few megabytes, so reading these shows whether the client of a waiting command is still there.
+    private func readAheadIfWaiting(_ client: Client) {
+        switch client.suspension {
+        case .forwarded, .postponed(.lock), .postponed(.pause): break
+        default: return
+        }
+        guard !client.isClosed, !client.isPeerClosed, !client.isRemote, !client.sendsChanges,
+            executor.now - client.lastInteraction >= 500
+        else { return }
+        while client.input.count < min(8 << 20, executor.settings.queryBufferByteCount / 2) {
+            let count = unsafe client.input.fill(atMost: 64 << 10) { unsafe client.receive(into: $0, capacity: $1) }
+            guard count > 0 else { break }
+            client.receivedByteCount &+= Int64(count)
+            traffic.noteRead(byteCount: count)
+        }
+        noteMemory(of: client)
+    }
+
     private func closeIdleClients() {
         let limit = configuration.timeoutSeconds
         updateCensus()
         for client in limit > 0 ? Array(clients.all) : census.clientsWithBuffers {
             if client.hasOutput { checkOutputLimit(client) }
+            if client.isReadable { readAheadIfWaiting(client) }
             guard limit > 0, !client.isClosed, !client.isMonitor, !client.isReplica, !client.sendsChanges,
                 !client.isSubscriber, client.suspension == nil, client.peer != .inProcess, client.remote == nil,
                 (executor.now - client.lastInteraction) / 1000 > Int64(limit)
