@@ -101,3 +101,18 @@ def test_a_reset_node_has_no_locks_and_no_clients_on_its_gateway(start, workers)
         assert is_error(wire.read(), "ERR The gateway is not available: this node has left")
     leaving.restart()
     assert (states(leaving), leaving.call("FLUSHALL")) == ([], "OK")
+
+
+def test_forgetting_a_dead_home_frees_the_keys(start, workers):
+    options = ("--cluster-require-full-coverage", "no")
+    cluster = Cluster([start_member(start, *options, workers=workers) for _ in range(3)])
+    home, participant, entry = cluster.primaries
+    identifier = home.id
+    with cluster.connections, cluster.undecided(cluster.connect(entry)):
+        home.kill()
+        wait_for(lambda: "stuck-transaction" in participant.info()["cluster_findings"])
+
+        assert participant.call("CLUSTER", "FORGET", identifier) == "OK"
+
+        wait_for_value([], lambda: states(participant))
+        wait_for_value(b"1", lambda: participant.call("GET", "{c}"))

@@ -23,6 +23,8 @@ public final class SlotMap: Sendable {
         public let id: NodeID
         public let host: String
         public let busPort: Int
+        /// Nil for a primary.
+        public let primary: NodeIndex?
         /// Nil for this node, and for one that has sent no packet since this one has started.
         public let capabilities: Capabilities?
     }
@@ -90,6 +92,7 @@ public final class SlotMap: Sendable {
                 id: state.nodes[index].id,
                 host: state.nodes[index].ip,
                 busPort: Int(state.nodes[index].busPort),
+                primary: state.nodes[index].replicaOf,
                 capabilities: state.nodes[index].reported.capabilities
             )
         }

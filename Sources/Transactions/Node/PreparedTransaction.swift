@@ -14,6 +14,8 @@ public struct PreparedTransaction: Sendable {
     var dueTime: Int64
     /// Whether it is among the `StuckLocks`.
     var isStuck = false
+    /// The nodes that may have its decision. Empty until the next tick.
+    var homeShard: [NodeID] = []
 
     public init(_ intent: Intent, _ locks: LockSet, heldUnder: SlotMap?, at now: Int64, timeoutMilliseconds: Int) {
         self.intent = intent

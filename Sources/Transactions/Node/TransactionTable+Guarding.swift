@@ -84,9 +84,7 @@ extension TransactionTable: KeyGuard {
     /// - Returns: the transactions that their entry nodes have left open.
     public func tend(on executor: Executor) -> [Recovery.InDoubt] {
         let shard = ShardAccess(executor)
-        if isActive, executor.core.conditions.current.slotMap?.hasLeftCluster == true {
-            _ = executor.tryWithPartitions(shard.partitions.all) { discardAll(on: executor) }
-        }
+        if isActive, let map = executor.core.conditions.current.slotMap { followMembership(under: map, on: executor) }
         let (overdue, inDoubt) = tick(at: shard.now)
         for prepared in overdue {
             _ = executor.tryWithPartitions(prepared.locks.partitions(of: shard.partitions)) {
@@ -96,6 +94,23 @@ extension TransactionTable: KeyGuard {
         guard !inDoubt.isEmpty else { return [] }
         shard.confirmConditions()
         return shard.authorityRefusal == nil ? inDoubt : []
+    }
+
+    /// Frees the keys that CLUSTER RESET or FORGET has left locked.
+    private func followMembership(under map: SlotMap, on executor: Executor) {
+        let shard = ShardAccess(executor)
+        if map.hasLeftCluster { _ = executor.tryWithPartitions(shard.partitions.all) { discardAll(on: executor) } }
+        for prepared in map.isPrimary ? intentsWithForgottenHome(under: map) : [] {
+            _ = executor.tryWithPartitions(prepared.locks.partitions(of: shard.partitions)) {
+                let id = prepared.intent.id
+                guard shard.postponement(ofAdmitted: [], writes: true) == nil, release(id, at: shard.now) else {
+                    return
+                }
+                shard.log(Record.release(id).encoded)
+                shard.keysDidBecomeFree()
+                executor.report("The transaction \(id) is aborted, because the shard that decides it was forgotten")
+            }
+        }
     }
 }
 

@@ -52,6 +52,25 @@ extension TransactionTable {
         }
     }
 
+    /// Returns the stuck intents whose decision cannot come any more, because an operator has made this node forget all
+    /// nodes of their home. The next owner of the home slot would abort them, too.
+    func intentsWithForgottenHome(under map: SlotMap) -> [PreparedTransaction] {
+        state.withLock { state in
+            var found: [PreparedTransaction] = []
+            for prepared in state.prepared.values.filter({ $0.heldUnder == nil && ($0.isStuck || $0.homeShard.isEmpty) }
+            ) {
+                if let owner = map.owner(of: prepared.intent.homeSlot) {
+                    state.prepared[prepared.intent.id]?.homeShard = map.members.filter {
+                        $0.primary ?? $0.index == owner
+                    }.map(\.id)
+                } else if !prepared.homeShard.isEmpty, prepared.homeShard.allSatisfy({ map.index(of: $0) == nil }) {
+                    found.append(prepared)
+                }
+            }
+            return found.sorted { $0.intent.id < $1.intent.id }
+        }
+    }
+
     public func noteRecovery() { state.withLock { $0.recoveredCount += 1 } }
 
     public func figures(at now: Int64) -> TransactionFigures {
