@@ -34,6 +34,22 @@ AUDIT = "local all = {} for i, key in ipairs(KEYS) do all[i] = redis.call('GET',
 JOURNALS = """local replies = {} for i, key in ipairs(KEYS) do
     replies[i] = ARGV[i] == '' and redis.call('LRANGE', key, 0, -1) or redis.call('RPUSH', key, ARGV[i])
 end return replies"""
+ONE_COMMAND = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
+#: This share of the MULTIs may have scripts.
+SCRIPTED_SHARE = 0.4
+
+
+def with_scripts(commands: Pipeline, chance: random.Random) -> Pipeline:
+    """Replaces some commands by scripts with the same effect and reply.
+
+    One write stays a plain command. One server then refuses the whole MULTI, and never only a script in it.
+    """
+    writes = [index for index, words in enumerate(commands) if words[0] not in ("GET", "LRANGE")]
+    plain = chance.choice(writes) if writes else None
+    return [
+        ("EVAL", ONE_COMMAND, "1", key, name, *rest) if index != plain and chance.random() < 0.7 else (name, key, *rest)
+        for index, (name, key, *rest) in enumerate(commands)
+    ]
 
 
 class Client:
@@ -82,6 +98,8 @@ class Client:
         return exchanges
 
     def _execute(self, commands: Pipeline) -> Exchange:
+        if self._chance.random() < SCRIPTED_SHARE:
+            commands = with_scripts(commands, self._chance)
         last = self._connection.send([*commands, ("EXEC",)])[-1]
         words = ["MULTI", *(word for each in commands for word in each), "EXEC"]
         return Exchange(words, last.reply, last.node, last.start, last.end)
