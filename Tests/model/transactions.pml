@@ -3,7 +3,7 @@
  * Shard 0 is the home, shards 1 and 2 are participants, and 3 is the entry node. 4 is a transaction that only reads.
  *
  * Abstractions
- * - A sent message may arrive at any later time, repeatedly, or never. Only reserve and decide arrive at most once.
+ * - A sent message may arrive at any later time, repeatedly, or never. Only prepare and decide arrive at most once.
  * - Every step is optional, so the entry node may die anywhere. A participant may ask the home at any time.
  * - A shard has its present state and that of its confirmed log. It holds its answers until the two are equal. A
  *   failover or a restart continues with either state, and loses the memory. This covers each prefix of the log,
@@ -20,12 +20,12 @@
 #define REFUSAL 3            /* The home does not decide an attempt that it has called aborted. */
 #define QUORUM 4             /* Each answer waits until the log is confirmed. */
 #define DRAINING 5           /* A slot moves only when it has no records, and its log is confirmed. */
-#define KEPT_DECISION 6      /* The home keeps a decision until all participants have finished. */
+#define KEPT_DECISION 6      /* The home keeps a decision until all participants have committed. */
 #define QUESTION 7           /* A participant with an intent asks the home. */
-#define HOME_FINISHES 8      /* The home sends finish itself. */
+#define HOME_FINISHES 8      /* The home sends commit itself. */
 #define ONLY_OWNER_ANSWERS 9 /* A former owner of the home slot answers no question. */
-#define SINGLE_RESERVE 10    /* An attempt sends reserve once to each participant. */
-#define FREE_KEYS 11         /* A reader counts a reserved key as changed. */
+#define SINGLE_RESERVE 10    /* An attempt sends prepare once to each participant. */
+#define FREE_KEYS 11         /* A reader counts a locked key as changed. */
 #ifndef WITHOUT
 #define WITHOUT 0
 #endif
@@ -59,13 +59,13 @@ byte hasGeneration, isRefused;
 bit hasFormerHome;
 
 /* The messages of each kind, with one bit for each attempt and participant. */
-#define RESERVE 0
+#define PREPARE 0
 #define VOTE 1
 #define DECIDE 2
 #define DECIDED 3
 #define DECLINED 4
-#define FINISH 5
-#define FINISHED 6
+#define COMMIT 5
+#define COMMITTED 6
 #define ABORT 7
 #define KINDS 8
 byte sent[KINDS], held[KINDS];
@@ -74,7 +74,7 @@ byte sent[KINDS], held[KINDS];
 #define has(kind, bits) ((sent[kind] & (bits)) == (bits))
 
 /* The entry node. */
-mtype = { idle, reserving, deciding, committed };
+mtype = { idle, preparing, deciding, committed };
 mtype phase = idle;
 byte attempt;
 
@@ -103,7 +103,7 @@ hidden byte i, k;
 
 /* The answers that a shard holds. */
 #define heldBy(s, kind) \
-    ((kind == VOTE || kind == FINISHED) -> (s == HOME -> 0 : 85 << (s - 1)) : (s == HOME -> 255 : 0))
+    ((kind == VOTE || kind == COMMITTED) -> (s == HOME -> 0 : 85 << (s - 1)) : (s == HOME -> 255 : 0))
 
 inline answer(s, kind, bits) {
     if
@@ -135,38 +135,38 @@ inline loseMemory(s) {
 
 inline answerQuestion(a, p) {
     if
-    :: record[HOME] == a -> answer(HOME, FINISH, one(a, p))
+    :: record[HOME] == a -> answer(HOME, COMMIT, one(a, p))
     :: else -> isRefused = isRefused | (hasGeneration & one(a, 1)); answer(HOME, ABORT, one(a, p))
     fi
 }
 
-inline finish(a, p) {
+inline commit(a, p) {
     if
     :: record[p] == a -> record[p] = 0; applied[p]++; watched = watched & ~(1 << p)
     :: else
     fi;
-    answer(p, FINISHED, one(a, p))
+    answer(p, COMMITTED, one(a, p))
 }
 
 #define mayDecide(a) ((hasGeneration & one(a, 1) || !uses(GENERATION)) && (!(isRefused & one(a, 1)) || !uses(REFUSAL)))
-#define mayForget (record[HOME] && (has(FINISHED, all(record[HOME])) || !uses(KEPT_DECISION)))
+#define mayForget (record[HOME] && (has(COMMITTED, all(record[HOME])) || !uses(KEPT_DECISION)))
 
 inline entryStep() {
     if
     :: phase == idle && attempt < ATTEMPTS ->
-        attempt++; phase = reserving;
+        attempt++; phase = preparing;
         printf("3 learns the generation, and begins attempt %d\n", attempt);
         hasGeneration = hasGeneration | one(attempt, 1);
-        sent[RESERVE] = sent[RESERVE] | all(attempt)
-    :: phase == reserving && has(VOTE, all(attempt)) ->
+        sent[PREPARE] = sent[PREPARE] | all(attempt)
+    :: phase == preparing && has(VOTE, all(attempt)) ->
         printf("3 has all votes\n");
         phase = deciding; sent[DECIDE] = sent[DECIDE] | one(attempt, 1)
-    :: phase == reserving || (phase == deciding && has(DECLINED, one(attempt, 1))) ->
+    :: phase == preparing || (phase == deciding && has(DECLINED, one(attempt, 1))) ->
         printf("3 aborts attempt %d\n", attempt);
         phase = idle; sent[ABORT] = sent[ABORT] | all(attempt)
     :: phase == deciding && has(DECIDED, one(attempt, 1)) ->
         printf("3 hears the decision\n");
-        phase = committed; sent[FINISH] = sent[FINISH] | all(attempt)
+        phase = committed; sent[COMMIT] = sent[COMMIT] | all(attempt)
     fi
 }
 
@@ -181,21 +181,21 @@ inline homeStep() {
         printf("0 declines attempt %d\n", attempt);
         sent[DECIDE] = 0; answer(HOME, DECLINED, one(attempt, 1))
     :: record[HOME] && uses(HOME_FINISHES) ->
-        printf("0 sends finish\n"); answer(HOME, FINISH, all(record[HOME]))
+        printf("0 sends commit\n"); answer(HOME, COMMIT, all(record[HOME]))
     :: mayForget -> printf("0 forgets its decision\n"); record[HOME] = 0
     fi
 }
 
 inline participantStep(a, p) {
     if
-    :: has(RESERVE, one(a, p)) && !record[p] ->
-        printf("%d reserves for attempt %d\n", p, a);
-        sent[RESERVE] = sent[RESERVE] & ~(uses(SINGLE_RESERVE) -> one(a, p) : 0);
+    :: has(PREPARE, one(a, p)) && !record[p] ->
+        printf("%d prepares for attempt %d\n", p, a);
+        sent[PREPARE] = sent[PREPARE] & ~(uses(SINGLE_RESERVE) -> one(a, p) : 0);
         record[p] = a; answer(p, VOTE, one(a, p))
-    :: has(FINISH, one(a, p)) && applied[p] < 2 -> printf("%d gets finish for attempt %d\n", p, a); finish(a, p)
+    :: has(COMMIT, one(a, p)) && applied[p] < 2 -> printf("%d gets commit for attempt %d\n", p, a); commit(a, p)
     :: has(ABORT, one(a, p)) && record[p] == a -> printf("%d aborts attempt %d\n", p, a); record[p] = 0
     :: record[p] == a && !uses(NO_TIMEOUT) -> printf("%d gives up attempt %d\n", p, a); record[p] = 0
-    :: a <= attempt && (!has(RESERVE, one(a, p)) || record[p] == a) && uses(QUESTION) ->
+    :: a <= attempt && (!has(PREPARE, one(a, p)) || record[p] == a) && uses(QUESTION) ->
         printf("0 gets a question of %d for attempt %d\n", p, a); answerQuestion(a, p)
     :: record[p] == a && hasFormerHome ->
         printf("%d asks a former home, which has no decision\n", p); sent[ABORT] = sent[ABORT] | one(a, p)
@@ -204,7 +204,7 @@ inline participantStep(a, p) {
 
 inline shardStep(s) {
     if
-    :: !isSafe(s) || (held[VOTE] | held[FINISHED]) & heldBy(s, VOTE) -> printf("%d has its quorum\n", s); confirm(s)
+    :: !isSafe(s) || (held[VOTE] | held[COMMITTED]) & heldBy(s, VOTE) -> printf("%d has its quorum\n", s); confirm(s)
     :: faults < FAULTS ->
         printf("%d fails over or restarts, with its confirmed log\n", s);
         record[s] = safeRecord[s]; applied[s] = safeApplied[s]; loseMemory(s)
@@ -238,12 +238,12 @@ inline settle() {
             answerQuestion(record[i], i);
             if
             :: has(ABORT, one(record[i], i)) -> record[i] = 0
-            :: else -> finish(record[HOME], i)
+            :: else -> commit(record[HOME], i)
             fi
         :: else
         fi;
         if
-        :: record[HOME] && uses(HOME_FINISHES) -> finish(record[HOME], i)
+        :: record[HOME] && uses(HOME_FINISHES) -> commit(record[HOME], i)
         :: else
         fi;
         confirm(i)
