@@ -8,6 +8,8 @@
  * - A shard has its present state and that of its confirmed log. It holds its answers until the two are equal. A
  *   failover or a restart continues with either state, and loses the memory. This covers each prefix of the log,
  *   because a confirmation may follow each entry.
+ * - A failing disk confirms nothing until it is repaired or its node restarts. The shard drops its held answers, sends
+ *   later ones at once, and refuses prepare and decide as it refuses any write.
  * - A shard stands for the owner of one slot. failover.pml and migration.pml show that there is one at a time.
  * - From each state, `settle` loses all messages and the entry node, and runs the recovery without further faults.
  *
@@ -26,6 +28,9 @@
 #define ONLY_OWNER_ANSWERS 9 /* A former owner of the home slot answers no question. */
 #define SINGLE_RESERVE 10    /* An attempt sends prepare once to each participant. */
 #define FREE_KEYS 11         /* A reader counts a locked key as changed. */
+#define SAVED_DECISION 12    /* A home whose disk fails tells no decision. */
+#define SAVED_COMMIT 13      /* A participant whose disk fails confirms no commit. */
+#define HIDDEN_KEYS 14       /* A home whose disk fails lets no one read the keys of a decision. */
 #ifndef WITHOUT
 #define WITHOUT 0
 #endif
@@ -40,6 +45,9 @@
 #ifndef FAULTS
 #define FAULTS 2 /* failovers, restarts and moves */
 #endif
+#ifndef DISK_FAULTS
+#define DISK_FAULTS 0 /* how often a disk begins to fail */
+#endif
 #ifndef READER
 #define READER 0
 #endif
@@ -53,6 +61,7 @@
 /* The logs. A record is the number of the attempt that has an intent or, at the home, a decision. */
 byte record[3], safeRecord[3];
 byte applied[3], safeApplied[3]; /* how often the shard has run its commands */
+byte failingDisks;               /* one bit for each shard */
 
 /* The memory of the home, with one bit for each attempt. */
 byte hasGeneration, isRefused;
@@ -83,11 +92,14 @@ byte readerStep;
 byte watched; /* one bit for each participant whose key is unchanged */
 bit seenAtHome, isTorn;
 
-byte faults;
+byte faults, diskFaults;
 bit isSettled;
 hidden byte i, k;
 
 #define isSafe(s) (record[s] == safeRecord[s] && applied[s] == safeApplied[s])
+#define isFailing(s) (failingDisks & (1 << s))
+#define answersAtOnce(s) (isSafe(s) || isFailing(s))
+#define diskAllows(s, rule) (!isFailing(s) || !uses(rule))
 #define isWhole(count) (applied[HOME] == count && applied[1] == count && applied[LAST] == count)
 #define showsOld(s) (!applied[s] && (s == HOME || !record[s]))
 #define hasShownNew (safeApplied[HOME] || safeApplied[1] || safeApplied[LAST])
@@ -107,7 +119,7 @@ hidden byte i, k;
 
 inline answer(s, kind, bits) {
     if
-    :: isSafe(s) || !uses(QUORUM) -> sent[kind] = sent[kind] | bits
+    :: answersAtOnce(s) || !uses(QUORUM) -> sent[kind] = sent[kind] | bits
     :: else -> held[kind] = held[kind] | bits
     fi
 }
@@ -117,6 +129,7 @@ inline dropHeld(s) {
 }
 
 inline confirm(s) {
+    failingDisks = failingDisks & ~(1 << s);
     safeRecord[s] = record[s]; safeApplied[s] = applied[s];
     for (k : 0 .. KINDS - 1) { sent[k] = sent[k] | (held[k] & heldBy(s, k)) };
     dropHeld(s)
@@ -125,6 +138,7 @@ inline confirm(s) {
 /* Another process serves the slot from now on. */
 inline loseMemory(s) {
     faults++;
+    failingDisks = failingDisks & ~(1 << s);
     dropHeld(s);
     watched = watched & ~(1 << s);
     if
@@ -135,7 +149,8 @@ inline loseMemory(s) {
 
 inline answerQuestion(a, p) {
     if
-    :: record[HOME] == a -> answer(HOME, COMMIT, one(a, p))
+    :: record[HOME] == a && diskAllows(HOME, SAVED_DECISION) -> answer(HOME, COMMIT, one(a, p))
+    :: record[HOME] == a && !diskAllows(HOME, SAVED_DECISION) -> skip
     :: else -> isRefused = isRefused | (hasGeneration & one(a, 1)); answer(HOME, ABORT, one(a, p))
     fi
 }
@@ -173,14 +188,14 @@ inline entryStep() {
 /* Only the present attempt can have an open decide, because the entry node waits for its answer. */
 inline homeStep() {
     if
-    :: sent[DECIDE] && mayDecide(attempt) ->
+    :: sent[DECIDE] && mayDecide(attempt) && !isFailing(HOME) ->
         printf("0 decides attempt %d\n", attempt);
         sent[DECIDE] = 0; record[HOME] = attempt; applied[HOME]++;
         answer(HOME, DECIDED, one(attempt, 1))
     :: sent[DECIDE] ->
         printf("0 declines attempt %d\n", attempt);
         sent[DECIDE] = 0; answer(HOME, DECLINED, one(attempt, 1))
-    :: record[HOME] && uses(HOME_FINISHES) ->
+    :: record[HOME] && uses(HOME_FINISHES) && diskAllows(HOME, SAVED_DECISION) ->
         printf("0 sends commit\n"); answer(HOME, COMMIT, all(record[HOME]))
     :: mayForget -> printf("0 forgets its decision\n"); record[HOME] = 0
     fi
@@ -188,11 +203,12 @@ inline homeStep() {
 
 inline participantStep(a, p) {
     if
-    :: has(PREPARE, one(a, p)) && !record[p] ->
+    :: has(PREPARE, one(a, p)) && !record[p] && !isFailing(p) ->
         printf("%d prepares for attempt %d\n", p, a);
         sent[PREPARE] = sent[PREPARE] & ~(uses(SINGLE_RESERVE) -> one(a, p) : 0);
         record[p] = a; answer(p, VOTE, one(a, p))
-    :: has(COMMIT, one(a, p)) && applied[p] < 2 -> printf("%d gets commit for attempt %d\n", p, a); commit(a, p)
+    :: has(COMMIT, one(a, p)) && applied[p] < 2 && diskAllows(p, SAVED_COMMIT) ->
+        printf("%d gets commit for attempt %d\n", p, a); commit(a, p)
     :: has(ABORT, one(a, p)) && record[p] == a -> printf("%d aborts attempt %d\n", p, a); record[p] = 0
     :: record[p] == a && !uses(NO_TIMEOUT) -> printf("%d gives up attempt %d\n", p, a); record[p] = 0
     :: a <= attempt && (!has(PREPARE, one(a, p)) || record[p] == a) && uses(QUESTION) ->
@@ -204,7 +220,11 @@ inline participantStep(a, p) {
 
 inline shardStep(s) {
     if
-    :: !isSafe(s) || (held[VOTE] | held[COMMITTED]) & heldBy(s, VOTE) -> printf("%d has its quorum\n", s); confirm(s)
+    :: !isFailing(s) && (!isSafe(s) || (held[VOTE] | held[COMMITTED]) & heldBy(s, VOTE)) ->
+        printf("%d has its quorum\n", s); confirm(s)
+    :: !isFailing(s) && diskFaults < DISK_FAULTS ->
+        printf("%d cannot write to its disk\n", s); diskFaults++; failingDisks = failingDisks | (1 << s); dropHeld(s)
+    :: isFailing(s) -> printf("%d writes to its disk again\n", s); confirm(s)
     :: faults < FAULTS ->
         printf("%d fails over or restarts, with its confirmed log\n", s);
         record[s] = safeRecord[s]; applied[s] = safeApplied[s]; loseMemory(s)
@@ -219,8 +239,9 @@ inline shardStep(s) {
 inline readerSteps() {
     if
     :: readerStep == 0 -> printf("4 watches the participants\n"); watched = 2 | (1 << LAST)
-    :: readerStep == 1 && isSafe(HOME) -> printf("4 reads 0\n"); seenAtHome = applied[HOME]
-    :: readerStep > 1 && readerShard <= LAST && watched & (1 << readerShard) && isSafe(readerShard) &&
+    :: readerStep == 1 && answersAtOnce(HOME) && (!record[HOME] || diskAllows(HOME, HIDDEN_KEYS)) ->
+        printf("4 reads 0\n"); seenAtHome = applied[HOME]
+    :: readerStep > 1 && readerShard <= LAST && watched & (1 << readerShard) && answersAtOnce(readerShard) &&
         (!record[readerShard] || !uses(FREE_KEYS)) ->
         printf("4 reads %d\n", readerShard); isTorn = applied[readerShard] != seenAtHome
     fi;
