@@ -5,6 +5,7 @@ and that the cluster recovers by itself. Other clients use the gateway, with pip
 and with transactions across shards, which must be atomic and isolated.
 A seed repeats the choice of faults, but not the timing of the servers.
 With --autopilot, the nodes run the cluster themselves, and return from their faults with other files than their own.
+With --refusals, shards are full, paused or down, or move slots key by key, and clients publish, subscribe and leave.
 """
 
 import argparse
@@ -25,6 +26,8 @@ from control_trial import ControlTrial
 from history import ISOLATION
 from mishaps import KINDS
 from network import Network
+from refusal_trial import RefusalTrial
+from refusals import FAULTS
 from settings import Goal, Settings
 from trial import HandOverTrial, Tally
 
@@ -52,14 +55,26 @@ def parse_arguments() -> argparse.Namespace:
     add("--keep-going", action="store_true", help="replace a cluster that has failed by a new one")
     add("--autopilot", nargs="*", choices=KINDS, metavar="KIND", help=f"with these faults, or all: {', '.join(KINDS)}")
     add("--single", action="store_true", help="with --autopilot: no pairs of faults, and no growing or draining")
+    add("--refusals", nargs="*", choices=FAULTS, metavar="KIND", help=f"with these faults, or all: {', '.join(FAULTS)}")
     arguments = parser.parse_args()
     parser.set_defaults(transaction_rate=1000 if arguments.skip_reservations else 100)
-    if arguments.autopilot is None:
+    if arguments.refusals is not None:
+        others = (arguments.autopilot, arguments.replicas, arguments.append_only)
+        if (
+            any(each is not None for each in others)
+            or arguments.matrix
+            or arguments.skip_reservations
+            or arguments.writes
+        ):
+            parser.error("--refusals has its own cluster and clients, which the other options would change")
+        parser.set_defaults(replicas=0, quorum=0, append_only="always", recovery_seconds=120)
+    elif arguments.autopilot is None:
         parser.set_defaults(replicas=2, append_only="off", recovery_seconds=120)
     else:
         parser.set_defaults(replicas=1, append_only="always", recovery_seconds=40)
     arguments = parser.parse_args()
     arguments.kinds = () if arguments.autopilot is None else tuple(arguments.autopilot or KINDS)
+    arguments.refusals = () if arguments.refusals is None else tuple(arguments.refusals or FAULTS)
     if arguments.kinds and arguments.quorum == 0:
         parser.error("--autopilot needs a write quorum")
     if arguments.skip_reservations and (arguments.kinds or arguments.quorum == 0):
@@ -81,13 +96,20 @@ def settings_of_jobs(arguments: argparse.Namespace) -> list[Settings]:
     per_fault = arguments.transactions / arguments.faults if arguments.faults else 0
     of_transactions = (arguments.transaction_rate, arguments.skip_reservations, per_fault)
     return [
-        Settings(seed, replicas, workers, append_only, *shared, *of_transactions)
+        Settings(seed, replicas, workers, append_only, *shared, *of_transactions, arguments.refusals)
         for seed, (replicas, workers, append_only) in enumerate(variants, arguments.seed)
     ]
 
 
 def end_with_parent() -> None:
     ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+
+
+def make_trial(settings: Settings, network: Network) -> AutopilotTrial | HandOverTrial:
+    if settings.kinds:
+        return AutopilotTrial(settings, network)
+    kind = RefusalTrial if settings.refusals else ControlTrial if settings.skips_reservations else HandOverTrial
+    return kind(settings, network)
 
 
 def run_job(settings: Settings, goal: Goal, keeps_going: bool) -> Tally:
@@ -98,9 +120,8 @@ def run_job(settings: Settings, goal: Goal, keeps_going: bool) -> Tally:
         return time.monotonic() - start >= goal.seconds or goal.is_reached(total.counts + running.counts)
 
     seed, later_seeds = settings.seed, random.Random(settings.seed)
-    kind = AutopilotTrial if settings.kinds else ControlTrial if settings.skips_reservations else HandOverTrial
     while True:
-        trial = kind(replace(settings, seed=seed), network)
+        trial = make_trial(replace(settings, seed=seed), network)
         trial.run(is_enough)
         total.add(trial.tally)
         has_result = total.counts["failures"] or total.counts["lost"] or settings.skips_reservations
@@ -114,7 +135,7 @@ def run_job(settings: Settings, goal: Goal, keeps_going: bool) -> Tally:
 def verdict(total: Tally, arguments: argparse.Namespace) -> tuple[bool, str]:
     if total.counts["failures"]:
         return False, "failed"
-    if arguments.quorum == 0:
+    if arguments.quorum == 0 and not arguments.refusals:
         has_losses = total.counts["lost"] > 0
         return has_losses, "passed, as losses are expected" if has_losses else "failed, as losses are expected"
     if arguments.skip_reservations:

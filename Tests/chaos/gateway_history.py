@@ -22,6 +22,8 @@ REDIRECTIONS = ("MOVED ", "ASK ", "TRYAGAIN ")
 REFUSALS = (
     "CLUSTERDOWN The command has not run",
     "NOREPLICAS",
+    "OOM",
+    "MISCONF",
     "LOADING",
     "EXECABORT",
     "ERR The gateway is not available",

@@ -39,6 +39,10 @@ class Kind(enum.Enum):
     UNBALANCED = "wrong sums of the accounts"
     CYCLE = "transactions without a serial order"
     BEHIND = "old values after another part of the transaction was seen"
+    OVERTAKEN = "messages after a later one of their publisher"
+    REPEATED = "messages that arrived twice"
+    ABANDONED = "changes by commands whose clients had left"
+    LINGERING = "clients that had left, but kept their places"
 
 
 #: One kind for each check of isolation.

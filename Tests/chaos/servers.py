@@ -1,6 +1,7 @@
 """Starts, stops and kills one server, which has its own loopback address and folder."""
 
 import os
+import resource
 import shlex
 import signal
 import subprocess
@@ -78,6 +79,13 @@ class Server:
         if self._process and self._process.poll() is None:
             os.killpg(self._process.pid, number)
         self._is_stopped = number == signal.SIGSTOP
+
+    def limit_files(self, byte_count: int = resource.RLIM_INFINITY) -> None:
+        """Makes writes beyond this size fail in each file, until the next call or start."""
+        assert self._process
+        hard_limit = resource.getrlimit(resource.RLIMIT_FSIZE)[1]
+        limit = hard_limit if byte_count == resource.RLIM_INFINITY else byte_count
+        resource.prlimit(self._process.pid, resource.RLIMIT_FSIZE, (limit, hard_limit))
 
     def wait_for_stop(self) -> None:
         """Waits until all threads have stopped after SIGSTOP."""

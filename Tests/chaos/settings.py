@@ -12,6 +12,8 @@ GATEWAY_PORT = 9000
 VALIDITY_SECONDS = 4
 #: With the autopilot, this is longer than a recovery may take. So a cluster that only waits for it fails the test.
 REPLACE_AFTER_SECONDS = 600
+#: Without replicas, no node needs to be suspected. Some refusals last longer than a command waits.
+REFUSAL_DIRECTIVES: dict[str, object] = {"cluster-node-timeout": 15_000, "gateway-timeout": 1000}
 
 
 def host_of(group: int, number: int) -> str:
@@ -39,14 +41,23 @@ class Settings:
     skips_reservations: bool = False
     #: After its faults, a round goes on until the cluster has had this many transactions for each fault.
     transactions_per_fault: float = 0
+    #: The kinds of faults for a cluster whose shards refuse commands; empty for other clusters.
+    refusals: tuple[str, ...] = ()
 
     def __str__(self) -> str:
+        if self.refusals:
+            return f"--seed {self.seed} --workers {self.workers} --refusals {' '.join(self.refusals)}"
         mode = f" --autopilot {' '.join(self.kinds)}{' --single' * self.is_single}" if self.kinds else ""
         mode += " --skip-reservations" * self.skips_reservations
         return (
             f"--seed {self.seed} --replicas {self.replicas} --workers {self.workers} "
             f"--append-only {self.append_only} --quorum {self.quorum}{mode}"
         )
+
+    @property
+    def is_control(self) -> bool:
+        """Whether anomalies are expected."""
+        return self.skips_reservations or (self.quorum == 0 and not self.refusals)
 
     @property
     def node_count(self) -> int:
@@ -76,7 +87,7 @@ class Settings:
             "enable-debug-command": "yes" if self.skips_reservations else "no",
             "save": "",
             "protected-mode": "no",
-        } | (self._autopilot_directives() if self.kinds else {})
+        } | (self._autopilot_directives() if self.kinds else REFUSAL_DIRECTIVES if self.refusals else {})
 
     def _autopilot_directives(self) -> dict[str, object]:
         return {

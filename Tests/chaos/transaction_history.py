@@ -34,6 +34,8 @@ class TransactionHistory:
         self.counts: Counter[str] = Counter()
         #: The errors that the gateway does not define. Their outcome counts as unknown.
         self.other_errors: Counter[str] = Counter()
+        #: Whether the clients must leave out transactions on the journals of only one shard.
+        self.needs_several_shards = False
         self._name = name
         self._shards = shards
         self._append_counts: Counter[tuple[str, str]] = Counter()
@@ -61,6 +63,9 @@ class TransactionHistory:
             key = f"{tag}journal:{team}:{self._name}.{self._append_counts[tag, team] // JOURNAL_LENGTH}"
             self._journals.add(key)
             return key
+
+    def spans_shards(self, keys: Sequence[str]) -> bool:
+        return len({self._shards[key[: key.index("}") + 1]] for key in keys}) > 1
 
     def note_unanswered(self, exchange: Exchange) -> None:
         self._found.append(exchange.anomaly(Kind.UNANSWERED))
@@ -116,9 +121,10 @@ class TransactionHistory:
                 outcome = Outcome.REFUSED
             elif reply and not reply.startswith((UNKNOWN_OUTCOME, "NOQUORUM")):
                 self.other_errors[f"{reply} (in a transaction)"] += 1
-            if len({self._shards[key[: key.index("}") + 1]] for key in keys}) > 1:
+            if self.spans_shards(keys):
                 self.counts["transactions"] += outcome is Outcome.ACKNOWLEDGED
                 self.counts["transactions unknown"] += outcome is Outcome.UNKNOWN
+                self.counts["transactions refused"] += outcome is Outcome.REFUSED
         return outcome, is_valid
 
     def _check_strings(self, final: Mapping[str, Sequence[bytes]]) -> Iterator[Anomaly]:

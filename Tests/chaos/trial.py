@@ -46,6 +46,11 @@ class Tally:
         self.other_errors.update(other.other_errors)
 
     def __str__(self) -> str:
+        if "messages" in self.counts:
+            return (
+                "{rounds} rounds, {transactions} transactions across shards, {transactions refused} refused, "
+                "{transactions unknown} unknown, {messages} messages received, {failures} failed clusters"
+            ).format_map(self.counts)
         return (
             "{rounds} rounds, {faults} faults, {primaries} new primaries, {slots} moved slots, {reads} reads, "
             "{writes} writes acknowledged, {unknown} unknown, {gateway} commands on the gateway, {pops} pops, "
@@ -164,8 +169,7 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         gateway_errors = [history.other_errors for history in self._gateway.histories]
         gateway_errors += [history.other_errors for history in self._transactions.histories]
         self.tally.other_errors = sum(gateway_errors, self._workload.other_errors())
-        is_control = self._settings.quorum == 0 or self._settings.skips_reservations
-        expected = set(Kind) - NEVER_EXPECTED if is_control else ()
+        expected = set(Kind) - NEVER_EXPECTED if self._settings.is_control else ()
         if self._problem or any(anomaly.kind not in expected for anomaly in self._anomalies):
             self.tally.counts["failures"] = 1
             (self._folder / "schedule.txt").write_text("\n".join(self._journal.lines) + "\n")

@@ -1,0 +1,62 @@
+"""The checks of messages, of clients that have left, and of refused transactions."""
+
+import random
+from types import SimpleNamespace
+
+import pytest
+
+from gateway_history import Exchange
+from history import Kind
+from leaving_clients import JOBS, check_queue, require_free_places
+from message_history import Delivery, MessageHistory
+from servers import Unsettled
+from transaction_history import TransactionHistory
+from transaction_workload import with_scripts
+from wire import Error
+
+
+@pytest.mark.parametrize(
+    ("subscriptions", "expected"),
+    [
+        (["a-1 a-2 a-10"], []),
+        (["a-1 a-10"], []),
+        (["a-2 b-1"], []),
+        (["a-1 a-2", "a-1 a-2"], []),
+        (["a-10 a-3"], []),
+        (["a-3 a-2"], [Kind.OVERTAKEN]),
+        (["a-10 a-1 a-2"], [Kind.OVERTAKEN] * 2),
+        (["a-1 a-2 a-1"], [Kind.REPEATED]),
+        (["a-3 a-3"], [Kind.REPEATED]),
+    ],
+)
+def test_messages_arrive_at_most_once_and_acknowledged_ones_in_order(subscriptions, expected):
+    history = MessageHistory()
+    history.acknowledged = {"a-1", "a-2", "a-10", "b-1"}
+    for messages in subscriptions:
+        history.add_subscription("a1").extend(Delivery(message, 0) for message in messages.split())
+    assert [anomaly.kind for anomaly in history.anomalies()] == expected
+
+
+@pytest.mark.parametrize(("values", "count"), [(JOBS, 0), (JOBS[1:], 1), ([*JOBS[1:], b"late"], 1)])
+def test_any_change_of_the_queue_is_an_anomaly(values, count):
+    assert [anomaly.kind for anomaly in check_queue("queue", values)] == [Kind.ABANDONED] * count
+
+
+def test_only_clients_that_have_left_must_free_their_places():
+    require_free_places([SimpleNamespace(call=lambda *_: b"id=1 name= age=0\n")])
+    with pytest.raises(Unsettled):
+        require_free_places([SimpleNamespace(call=lambda *_: b"id=1 name=leaving age=0\n")])
+
+
+@pytest.mark.parametrize("error", ["OOM command not allowed", "MISCONF Errors writing", "NOREPLICAS", "EXECABORT"])
+def test_a_refused_transaction_must_change_nothing(error):
+    history = TransactionHistory("0", {"{a}": 1, "{b}": 2}, [], ["{a}", "{b}"])
+    history.record_increment(Exchange(["EXEC"], Error(error), "a1", 0, 1))
+    assert not history.anomalies({key: [] for key in history.counters})
+    assert history.anomalies({key: [b"1"] for key in history.counters})
+
+
+def test_a_multi_with_scripts_keeps_one_plain_write():
+    commands = [("GET", "a"), ("INCR", "b"), ("INCR", "c")]
+    names = [{words[0] for words in with_scripts(commands, random.Random(seed))} for seed in range(50)]
+    assert all("INCR" in each for each in names) and any("EVAL" in each for each in names)
