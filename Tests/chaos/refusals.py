@@ -55,7 +55,7 @@ class Refusals:
         self._fill_disk()
         self._journal.note(f"the disk of {self._victim} has room again")
         self._victim.limit_files()
-        self._cluster.wait_until(partial(self._require_disk_status, "ok"))
+        self._wait_for_disk(aof_last_write_status="ok")
 
     def fill_disk_and_restart(self) -> None:
         self._fill_disk()
@@ -115,16 +115,23 @@ class Refusals:
             time.sleep(0.05)
 
     def _fill_disk(self) -> None:
+        # An earlier failure has begun a rewrite, which changes the file.
+        self._wait_for_disk(aof_rewrite_in_progress="0", aof_rewrite_scheduled="0")
         self._call(self._victim, "SET", f"{self._lists[self._victim][0].tag}padding", PADDING)
-        byte_count = max(path.stat().st_size for path in self._victim.folder.rglob("*.incr.aof"))
+        manifest = self._victim.folder / "appendonlydir/appendonly.aof.manifest"
+        names = [line.split()[1] for line in manifest.read_text().splitlines() if " type i" in line]
+        byte_count = manifest.with_name(names[-1]).stat().st_size
         self._journal.note(f"the disk of {self._victim} fills up")
         self._victim.limit_files(byte_count + self._chance.randrange(2000))
-        self._cluster.wait_until(partial(self._require_disk_status, "err"))
+        self._wait_for_disk(aof_last_write_status="err")
         time.sleep(LONG_SECONDS)
 
-    def _require_disk_status(self, status: str) -> None:
-        if self._victim.fields("INFO", "persistence")["aof_last_write_status"] != status:
-            raise Unsettled(f"the append-only file of {self._victim} does not have the status {status}")
+    def _wait_for_disk(self, **fields: str) -> None:
+        def require_fields() -> None:
+            if missing := fields.items() - self._victim.fields("INFO", "persistence").items():
+                raise Unsettled(f"INFO of {self._victim} does not show {missing}")
+
+        self._cluster.wait_until(require_fields)
 
     def _let_clients_leave(self, outage: contextlib.AbstractContextManager[None]) -> None:
         self._queue = self._cluster.wait_until(self._make_queue)
