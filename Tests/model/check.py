@@ -97,6 +97,10 @@ SMALL = [
     without("transactions", "GENERATION", ALL_OR_NOTHING, TWO_SHARDS),
     without("transactions", "QUORUM", "repliesAreTrue", TWO_SHARDS),
     without("transactions", "DRAINING", ALL_OR_NOTHING, TWO_SHARDS),
+    Configuration("transactions", "3 shards, 2 failing disks, a reader", "ATTEMPTS=1 DISK_FAULTS=2 READER=1"),
+    without("transactions", "SAVED_DECISION", ALL_OR_NOTHING, f"{TWO_SHARDS} DISK_FAULTS=1"),
+    without("transactions", "SAVED_COMMIT", ALL_OR_NOTHING, f"{TWO_SHARDS} DISK_FAULTS=1"),
+    without("transactions", "HIDDEN_KEYS", "isolation", f"{TWO_SHARDS} DISK_FAULTS=1 READER=1"),
 ]
 
 LARGE = [
@@ -139,9 +143,9 @@ LARGE = [
     without("transactions", "REFUSAL", ALL_OR_NOTHING, TWO_SHARDS),
     without("transactions", "KEPT_DECISION", ALL_OR_NOTHING, TWO_SHARDS),
     without("transactions", "ONLY_OWNER_ANSWERS", ALL_OR_NOTHING, TWO_SHARDS),
-    without("transactions", "SINGLE_RESERVE", ALL_OR_NOTHING, TWO_SHARDS),
+    without("transactions", "SINGLE_PREPARE", ALL_OR_NOTHING, TWO_SHARDS),
     without("transactions", "QUESTION", NO_OPEN_RECORD, TWO_SHARDS),
-    without("transactions", "HOME_FINISHES", NO_OPEN_RECORD, TWO_SHARDS),
+    without("transactions", "HOME_COMMITS", NO_OPEN_RECORD, TWO_SHARDS),
     without("transactions", "FREE_KEYS", "isolation", f"{TWO_SHARDS} READER=1"),
 ]
 

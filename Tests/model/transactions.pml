@@ -24,9 +24,9 @@
 #define DRAINING 5           /* A slot moves only when it has no records, and its log is confirmed. */
 #define KEPT_DECISION 6      /* The home keeps a decision until all participants have committed. */
 #define QUESTION 7           /* A participant with an intent asks the home. */
-#define HOME_FINISHES 8      /* The home sends commit itself. */
+#define HOME_COMMITS 8       /* The home sends commit itself. */
 #define ONLY_OWNER_ANSWERS 9 /* A former owner of the home slot answers no question. */
-#define SINGLE_RESERVE 10    /* An attempt sends prepare once to each participant. */
+#define SINGLE_PREPARE 10    /* An attempt sends prepare once to each participant. */
 #define FREE_KEYS 11         /* A reader counts a locked key as changed. */
 #define SAVED_DECISION 12    /* A home whose disk fails tells no decision. */
 #define SAVED_COMMIT 13      /* A participant whose disk fails confirms no commit. */
@@ -195,7 +195,7 @@ inline homeStep() {
     :: sent[DECIDE] ->
         printf("0 declines attempt %d\n", attempt);
         sent[DECIDE] = 0; answer(HOME, DECLINED, one(attempt, 1))
-    :: record[HOME] && uses(HOME_FINISHES) && diskAllows(HOME, SAVED_DECISION) ->
+    :: record[HOME] && uses(HOME_COMMITS) && diskAllows(HOME, SAVED_DECISION) ->
         printf("0 sends commit\n"); answer(HOME, COMMIT, all(record[HOME]))
     :: mayForget -> printf("0 forgets its decision\n"); record[HOME] = 0
     fi
@@ -205,7 +205,7 @@ inline participantStep(a, p) {
     if
     :: has(PREPARE, one(a, p)) && !record[p] && !isFailing(p) ->
         printf("%d prepares for attempt %d\n", p, a);
-        sent[PREPARE] = sent[PREPARE] & ~(uses(SINGLE_RESERVE) -> one(a, p) : 0);
+        sent[PREPARE] = sent[PREPARE] & ~(uses(SINGLE_PREPARE) -> one(a, p) : 0);
         record[p] = a; answer(p, VOTE, one(a, p))
     :: has(COMMIT, one(a, p)) && applied[p] < 2 && diskAllows(p, SAVED_COMMIT) ->
         printf("%d gets commit for attempt %d\n", p, a); commit(a, p)
@@ -264,7 +264,7 @@ inline settle() {
         :: else
         fi;
         if
-        :: record[HOME] && uses(HOME_FINISHES) -> commit(record[HOME], i)
+        :: record[HOME] && uses(HOME_COMMITS) -> commit(record[HOME], i)
         :: else
         fi;
         confirm(i)

@@ -74,6 +74,7 @@ LONG_RUNS = [
     planned(parts.UNTIMED, 1080, RELEASE, "--quick"),
     planned(parts.CHAOS, 100, RELEASE),
     planned(parts.CHAOS_COPIES, 120, RELEASE),
+    planned(parts.CHAOS_REFUSALS, 40, RELEASE),
     planned(parts.CHAOS_CONTROL, 60, RELEASE),
     planned(parts.CHAOS_ISOLATION, 60, RELEASE),
     planned(parts.CRASH, 90, RELEASE, f"--kills 30 {UNTIMED_PROMISES}"),
