@@ -38,9 +38,7 @@ class RefusalTrial(HandOverTrial):
         refusals = Refusals(self._cluster, before, lists, self._settings, self._journal, self._chance)
         tags = [each.tag for each in lists]
         messages = MessageWorkload(f"channel:{counts['rounds']}", tags, self._settings.recovery_seconds)
-        # After its disk has failed, a node shows the unsaved writes within its shard, and a restart takes them back.
-        transactions = self._transactions.running(before, needs_several_shards=kind == "full-disk-restart")
-        with transactions, messages.running(self._cluster.servers, self._chance):
+        with self._transactions.running(before), messages.running(self._cluster.servers, self._chance):
             self._wait_for_progress(messages.history)
             FAULTS[kind](refusals)
             self._wait_for_progress(messages.history)

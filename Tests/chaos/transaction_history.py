@@ -34,8 +34,6 @@ class TransactionHistory:
         self.counts: Counter[str] = Counter()
         #: The errors that the gateway does not define. Their outcome counts as unknown.
         self.other_errors: Counter[str] = Counter()
-        #: Whether the clients must leave out transactions on the journals of only one shard.
-        self.needs_several_shards = False
         self._name = name
         self._shards = shards
         self._append_counts: Counter[tuple[str, str]] = Counter()

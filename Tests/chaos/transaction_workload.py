@@ -141,8 +141,6 @@ class Client:
     def _use_journals(self) -> None:
         chance, urgent = self._chance, self._urgent_slots()
         slots = [chance.choice(urgent or self._lists), *chance.choices(self._lists, k=chance.randint(1, 4))]
-        if self._history.needs_several_shards and not self._history.spans_shards([lists.tag for lists in slots]):
-            return
         chance.shuffle(slots)
         append_share = chance.choice([0, 0.5, 0.5, 0.8])
         values = [next(self._values) if chance.random() < append_share else None for _ in slots]
@@ -208,13 +206,12 @@ class TransactionWorkload:
         self._chance = random.Random(chance.random())
 
     @contextlib.contextmanager
-    def running(self, layout: Layout, needs_several_shards: bool = False) -> Iterator[None]:
+    def running(self, layout: Layout) -> Iterator[None]:
         """Runs the clients on new keys. Afterwards every request is recorded."""
         name, settings, stop = str(len(self.histories)), self._settings, threading.Event()
         shards = {lists.tag: layout.owner(lists.slot) for lists in self._lists}
         accounts, counters = (self._spread_tags(shards, count) for count in (ACCOUNT_COUNT, COUNTER_COUNT))
         history = TransactionHistory(name, shards, accounts, counters)
-        history.needs_several_shards = needs_several_shards
         self.histories.append(history)
         pairs = itertools.cycle(itertools.combinations(layout.primaries, 2))
         with ThreadPoolExecutor(CLIENT_COUNT + 1) as threads:

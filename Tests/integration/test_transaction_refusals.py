@@ -56,6 +56,22 @@ def test_a_transaction_is_whole_or_absent_after_a_full_disk_and_a_restart(start,
     wait_for_value([b"0", b"0"], lambda: entry.call("MGET", "{b}", "{c}"), 30)
 
 
+def test_a_full_disk_hides_only_the_keys_that_it_lacks(start, workers):
+    node = start("apus", "--appendonly", "yes", "--appendfsync", "always", workers=workers)
+    assert node.call("MSET", "saved", 1, "changed", 1, "fill", "x" * 200_000) == "OK"
+    resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (100_000, resource.RLIM_INFINITY))
+    with node.wire() as writer:
+        writer.send(command("INCR", "changed"))
+        assert writer.is_closed(10)
+
+    time.sleep(0.5)  # Each worker closes the clients that wait for the disk, until it has heard of the failure.
+    assert is_error(node.call("GET", "changed"), "MISCONF") and node.call("GET", "saved") == b"1"
+    assert is_error(node.call("EVAL", "return redis.call('GET', 'changed')", 0), "TRYAGAIN")
+
+    resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY,) * 2)
+    wait_for_value(b"2", lambda: node.call("GET", "changed"))
+
+
 class TestSilentHome:
     def test_a_command_on_a_locked_key_names_the_home_and_the_node_has_a_finding(self, cluster):
         home, participant, entry = cluster.primaries

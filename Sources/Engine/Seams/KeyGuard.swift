@@ -18,6 +18,18 @@ package protocol KeyGuard: AnyObject, Sendable {
     func sessionDidEnd(_ session: SessionAddress, at now: Int64)
 }
 
+extension KeyGuard {
+    package func replay(_ record: Bytes, at now: Int64) throws(CommandError) -> Bool { false }
+    package func sessionDidEnd(_ session: SessionAddress, at now: Int64) {}
+}
+
+extension Core {
+    package func keyGuard<Guard: KeyGuard>(_ type: Guard.Type) -> Guard {
+        for case let keyGuard as Guard in keyGuards { return keyGuard }
+        preconditionFailure("the node was made without this guard")
+    }
+}
+
 /// The parts of a node that a guard needs. Thread: any.
 package struct KeyGuardContext: Sendable {
     package let partitions: Partitions

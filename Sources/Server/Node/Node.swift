@@ -108,7 +108,7 @@ package final class Node: @unchecked Sendable {
             runSeed: .random(in: 0 ... .max),
             hugePages: !configuration.avoidsHugePages,
             runsScriptsConcurrently: configuration.runsScriptsConcurrently,
-            keyGuards: [TransactionTable.self],
+            keyGuards: [UnsavedKeys.self, TransactionTable.self],
             readClock: { Clock.unixMilliseconds() },
             wakeups: pollers.map { poller in { poller.wake() } }
         )

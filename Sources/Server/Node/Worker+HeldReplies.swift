@@ -19,7 +19,10 @@ extension Worker {
     @inline(__always)
     func mustHoldReplies(usesData: @autoclosure () -> Bool) -> Bool { replyGate.isOn && isUnsafe(usesData: usesData()) }
 
-    package var hasUnsavedChanges: Bool { replyGate.isDiskFailing && configuration.savesEachChange }
+    /// The changes of a replica are safe on its primary.
+    package var hasUnsavedChanges: Bool {
+        replyGate.isDiskFailing && configuration.savesEachChange && !core.conditions.current.isReplica
+    }
 
     private func isUnsafe(usesData: Bool) -> Bool {
         let waitsForDisk = !replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies

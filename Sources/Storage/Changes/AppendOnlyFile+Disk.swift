@@ -18,6 +18,10 @@ struct DiskState {
     var hasTornEnd = false
     /// The steps that could not be carried out yet.
     var steps: [AppendOnlyFile.Step] = []
+    /// With `always`, the changes that are neither synced nor among the `UnsavedKeys`.
+    var unsynced: [[UInt8]] = []
+    /// The offset of the log up to which the thread has taken the changes.
+    var takenOffset: Int64 = 0
     /// The offset of the log up to which all changes were written. They may not be synced yet.
     var writtenOffset: Int64 = 0
     /// The time of the last sync, in monotonic nanoseconds.
@@ -46,6 +50,7 @@ extension AppendOnlyFile {
 
     /// The loop of the disk thread.
     func run() {
+        let unsavedKeys = storage.core.keyGuard(UnsavedKeys.self)
         while true {
             let (steps, changeCount) = takeSteps()
             // This check comes second, so that the changes of a script that the end has aborted are not written.
@@ -68,6 +73,7 @@ extension AppendOnlyFile {
             let now = Clock.monotonicNanoseconds()
             let policy = policy.withLock { $0 }
             syncIfDue(now, policy)
+            update(unsavedKeys, after: steps)
             storage.confirmationWaits.answer(now: Clock.steadyMilliseconds())
             let isUnsynced = disk.file >= 0 && needsSync(policy)
             if disk.commitDelay > 0 {
@@ -79,6 +85,20 @@ extension AppendOnlyFile {
                 // With `everysec`, one write for all changes of a millisecond saves much time.
                 if !hasFailed, policy != .always { usleep(1000) }
             }
+        }
+    }
+
+    private func update(_ unsavedKeys: UnsavedKeys, after steps: [Step]) {
+        for case .write(let bytes, let logOffset) in steps {
+            disk.unsynced.append(bytes)
+            disk.takenOffset = logOffset
+        }
+        let isMissingChanges = holdsReplies && syncedOffset < disk.takenOffset
+        if !isMissingChanges { disk.unsynced.removeAll(keepingCapacity: true) }
+        if status.withLock({ $0.writeError != nil }) {
+            unsavedKeys.add(exchange(&disk.unsynced, with: []), endingAt: disk.takenOffset, storage.core.table)
+        } else if !isMissingChanges {
+            unsavedKeys.end()
         }
     }
 
@@ -281,7 +301,8 @@ extension AppendOnlyFile {
         }
         guard isNew else { return }
         storage.log.warning("Error writing to the AOF file: \(error)")
-        // The workers must refuse writes before they stop holding replies.
+        // The workers must refuse writes and unsaved keys before they stop holding replies.
+        storage.core.keyGuard(UnsavedKeys.self).begin(for: self)
         storage.host.writeRefusalDidChange()
         tellWorkers()
     }

@@ -13,8 +13,6 @@ struct DecisionTable {
         let start: Int64
         /// When `Recovery` takes over.
         var dueTime: Int64
-        /// The keys of this node that its commands may have changed in this run.
-        var keys = LockSet()
     }
 
     /// After so many aborts, a new term is cheaper than remembering them.
@@ -49,14 +47,13 @@ struct DecisionTable {
         return true
     }
 
-    mutating func keep(_ decision: CommitDecision, on keys: LockSet = LockSet(), at now: Int64) {
+    mutating func keep(_ decision: CommitDecision, at now: Int64) {
         let start = decisions[decision.id]?.start ?? now
         decisions[decision.id] = OpenDecision(
             homeSlot: decision.homeSlot,
             decision: decision,
             start: start,
-            dueTime: now + Self.timeoutMilliseconds,
-            keys: keys
+            dueTime: now + Self.timeoutMilliseconds
         )
     }
 

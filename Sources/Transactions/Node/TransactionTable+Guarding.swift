@@ -13,11 +13,6 @@ extension TransactionTable: KeyGuard {
     package func verdict(on work: WorkUnit, _ shard: ShardAccess) -> Verdict {
         // A replica may show old data anyway, and a forgotten node shows none.
         guard let map = shard.slotMap, map.isPrimary, !map.isForgotten, !work.command.onlyListsKeys else { return .run }
-        if shard.hasUnsavedChanges, hasOpenDecision(on: LockSet(of: work, shard)) {
-            let text =
-                "MISCONF A transaction across shards has changed the keys, and the append-only file cannot be written"
-            return .refuse(CommandRefusal(.failingDisk, text))
-        }
         // A participant asks for its locks itself.
         guard case .request = work.kind else { return .run }
         let command = work.command
@@ -123,8 +118,5 @@ extension Command {
 
 extension Core {
     /// The open transactions across shards.
-    public var transactions: TransactionTable {
-        for case let table as TransactionTable in keyGuards { return table }
-        preconditionFailure("each node has a transaction table")
-    }
+    public var transactions: TransactionTable { keyGuard(TransactionTable.self) }
 }

@@ -178,15 +178,8 @@ public final class TransactionTable: Sendable {
     }
 
     /// Keeps a decision that is in the log.
-    func keep(_ decision: CommitDecision, on keys: LockSet, at now: Int64) {
-        change { $0.home.keep(decision, on: keys, at: now) }
-    }
-
-    /// Whether a decision that some participant may lack has used one of the keys.
-    func hasOpenDecision(on locks: LockSet) -> Bool {
-        var wanted = LockCounts()
-        wanted.add(locks)
-        return !locks.isEmpty && state.withLock { $0.home.decisions.values.contains { wanted.overlaps($0.keys) } }
+    func keep(_ decision: CommitDecision, at now: Int64) {
+        change { $0.home.keep(decision, at: now) }
     }
 
     /// Returns the answer to `Step.resolve`.

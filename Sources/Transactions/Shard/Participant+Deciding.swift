@@ -47,7 +47,7 @@ extension Participant {
         guard request.term != nil else { return .decided(decision) }
         log(.decision(decision))
         shard.recordChanges()
-        table.keep(decision, on: work.locks, at: shard.now)
+        table.keep(decision, at: shard.now)
         return .decided(decision)
     }
 
