@@ -285,6 +285,7 @@ class TestBlocking:
         key = served.read()[0]
         assert served.pipeline([("LLEN", tag) for tag in TAGS]) == [int(tag.encode() != key) for tag in TAGS]
 
+    @pytest.mark.alone
     def test_clients_are_served_in_the_order_in_which_they_came(self, cluster):
         wires = [cluster.block(node, "BLPOP", "{a}", "{b}", 0) for node in cluster.nodes[:4]]
 

@@ -49,11 +49,11 @@ def test_only_the_gateway_has_them_and_their_keys_survive_all_changes(start, wor
     assert is_error(source.call(*opening), "ERR The slot has keys in other databases")
     with source.wire() as wire:
         assert wire.pipeline([("CLIENT", "CAPA", "databases"), opening]) == ["OK", "OK"]
-    run_tool(entry, "fix", "--yes")
+    run_tool(entry, "fix")
     cluster.wait_for_move("{c}", 2)
     run_tool(entry, "backup", tmp_path / "backup")
     assert entry.gateway.call("FLUSHALL") == "OK"
-    run_tool(entry, "restore", tmp_path / "backup", "--yes")
+    run_tool(entry, "restore", tmp_path / "backup")
 
     assert call_in(15, source, "MGET", "{b}", "{c}") == [b"1", b"2"]
 

@@ -344,6 +344,7 @@ class TestIsolation:
         entry, slow, other = cluster.primaries
         cluster.configure("gateway-consistency", "per-key")
         wire, before = cluster.connect(entry), counter(entry, "transactions")
+        assert wire.call("EXISTS", "{c}", "{a}") == 0  # Parts leave together only on links that are open.
         slow.call("CLIENT", "PAUSE", 30_000, "WRITE")
 
         wire.send(command("MSET", "{c}", 1, "{a}", 1))
