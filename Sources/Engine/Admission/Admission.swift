@@ -38,6 +38,8 @@ struct Admission {
             return areKeysInUse(work.command, arguments) ? .refuse(.undeclaredKeysInUse) : .run
         }
         if let refusal = memoryRefusal(of: work) { return .refuse(refusal) }
+        // A user with limited rights and a MULTI come here with each command, and usually meet no other obstacle.
+        guard !executor.obstacles.isEmpty || work.session.obstacles.contains(.onlySubscribes) else { return .run }
         let verdict = executor.adopted.verdict(on: work, at: executor.now, followsRedis70: executor.followsRedis70)
         guard case .run = verdict else { return verdict }
         return verdictBesideOtherWork(on: work)
@@ -79,6 +81,7 @@ struct Admission {
         return nil
     }
 
+    @inline(__always)
     private func denial(of work: WorkUnit) -> CommandRefusal? {
         let (access, session) = (executor.access, work.session)
         guard session.obstacles.contains(.restricted) else { return nil }
@@ -91,10 +94,12 @@ struct Admission {
         return text.map { CommandRefusal(.noPermission, $0) }
     }
 
+    @inline(__always)
     private func memoryRefusal(of work: WorkUnit) -> CommandRefusal? {
         work.isOutOfMemory && work.flags.contains(.denyoom) ? .outOfMemory : nil
     }
 
+    @inline(__always)
     private func scriptRefusal(of work: WorkUnit, isReadOnly: Bool, hasWritten: Bool) -> CommandRefusal? {
         let flags = work.command.flags
         if executor.obstacles.contains(.stale), !flags.contains(.stale) {

@@ -3,7 +3,7 @@
 package import ApusCommands
 package import ApusProtocol
 
-/// Memory: borrows its session, command and arguments, and must not outlive the request.
+/// Memory: borrows its arguments, and must not outlive the request.
 package struct WorkUnit {
     package enum Kind {
         /// A request of the session. EXEC stands for all queued commands.
@@ -15,8 +15,8 @@ package struct WorkUnit {
     }
 
     package let kind: Kind
-    @safe package unowned(unsafe) let command: Command
-    @safe package unowned(unsafe) let session: Session
+    package let command: Command
+    package let session: Session
     /// Whether no memory could be reclaimed for it.
     var isOutOfMemory = false
 
@@ -35,7 +35,7 @@ package struct WorkUnit {
     }
 
     /// Whether the request only joins the session's MULTI.
-    var isQueued: Bool {
+    @inline(__always) var isQueued: Bool {
         guard case .request = kind else { return false }
         return session.obstacles.contains(.transaction) && !command.flags.contains(.transactional)
     }

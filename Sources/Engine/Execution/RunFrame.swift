@@ -46,9 +46,9 @@ struct RunFrame {
     // MARK: Sessions
 
     mutating func beginRun(of session: Session) {
-        self.session = session
         forgetRun()
         waitStart = session.postponedSince.take()
+        self.session = session
     }
 
     /// Continues the work of a suspended session, outside of a run.

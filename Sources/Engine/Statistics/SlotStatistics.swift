@@ -47,6 +47,7 @@ public struct SlotMeter {
 
     /// Runs `body`, which performs or queues `command`, and adds its costs to the slot of the command's keys. If it
     /// names no key, the costs go to the slot that its script has used.
+    @inline(__always)
     func countingForSlot(
         _ command: Command,
         _ arguments: Arguments,
