@@ -65,6 +65,8 @@ struct DifferenceCheck {
             Self.differences(values).compactMap { name, groups in
                 let directive = Directive.named(name)
                 guard !Self.ownSettings.contains(where: name.hasPrefix), !name.hasSuffix("cpulist"),
+                    // Builds between two releases have one version, but not the same directives.
+                    groups.count(where: { $0.value != nil }) > 1,
                     directive.map({ $0.name == name || values[0].byName[$0.name] == nil }) ?? true
                 else { return nil }
                 let isSecret = directive?.traits.contains(.sensitive) ?? true
