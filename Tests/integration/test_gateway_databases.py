@@ -24,8 +24,8 @@ def call_in(database, node, *words):
         return wire.call(*words)
 
 
-def run_tool(node, *words):
-    words = [commands_of("apus")[0], "cluster", *words, "--node", node.port]
+def run_tool(*words):
+    words = [commands_of("apus")[0], "cluster", *words]
     result = subprocess.run([str(word) for word in words], capture_output=True, text=True, timeout=120, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
 
@@ -49,11 +49,11 @@ def test_only_the_gateway_has_them_and_their_keys_survive_all_changes(start, wor
     assert is_error(source.call(*opening), "ERR The slot has keys in other databases")
     with source.wire() as wire:
         assert wire.pipeline([("CLIENT", "CAPA", "databases"), opening]) == ["OK", "OK"]
-    run_tool(entry, "fix")
+    run_tool("fix", entry.port)
     cluster.wait_for_move("{c}", 2)
-    run_tool(entry, "backup", tmp_path / "backup")
+    run_tool("backup", tmp_path / "backup", "--node", entry.port)
     assert entry.gateway.call("FLUSHALL") == "OK"
-    run_tool(entry, "restore", tmp_path / "backup")
+    run_tool("restore", tmp_path / "backup", "--node", entry.port)
 
     assert call_in(15, source, "MGET", "{b}", "{c}") == [b"1", b"2"]
 

@@ -131,6 +131,7 @@ def test_commands_do_not_wait_in_a_transaction(node):
     assert [entry[0] for entry in claimed[0][1]] == [b"1-0"] and nothing == Null("null array")
 
 
+@pytest.mark.alone
 def test_disconnected_and_unblocked_clients_leave_no_waits(node):
     hand_out(node, "a", "1-0")
     with node.wire() as wire, node.wire() as other:
