@@ -27,7 +27,7 @@ def call_in(database, node, *words):
 def run_tool(*words):
     words = [commands_of("apus")[0], "cluster", *words]
     result = subprocess.run([str(word) for word in words], capture_output=True, text=True, timeout=120, check=False)
-    assert result.returncode == 0, result.stdout + result.stderr
+    assert result.returncode in (0, 3), result.stdout + result.stderr  # 3 stands for warnings of `check`.
 
 
 def test_only_the_gateway_has_them_and_their_keys_survive_all_changes(start, workers, tmp_path):
@@ -43,17 +43,17 @@ def test_only_the_gateway_has_them_and_their_keys_survive_all_changes(start, wor
     cluster.fail_over(0)
     cluster.wait_for_rest()
     cluster.move_atomically("{b}", 2)
-    # A tool that knows only database 0 gets this far, and `fix` then moves the keys one by one.
+    # A tool that knows only database 0 gets this far, and `check --fix` then moves the keys one by one.
     assert entry.call("CLUSTER", "SETSLOT", slot_of("{c}"), "IMPORTING", source.id) == "OK"
     opening = ("CLUSTER", "SETSLOT", slot_of("{c}"), "MIGRATING", entry.id)
     assert is_error(source.call(*opening), "ERR The slot has keys in other databases")
     with source.wire() as wire:
         assert wire.pipeline([("CLIENT", "CAPA", "databases"), opening]) == ["OK", "OK"]
-    run_tool("fix", entry.port)
+    run_tool("check", "--fix", "--yes", entry.port)
     cluster.wait_for_move("{c}", 2)
     run_tool("backup", tmp_path / "backup", "--node", entry.port)
     assert entry.gateway.call("FLUSHALL") == "OK"
-    run_tool("restore", tmp_path / "backup", "--node", entry.port)
+    run_tool("restore", "--yes", tmp_path / "backup", "--node", entry.port)
 
     assert call_in(15, source, "MGET", "{b}", "{c}") == [b"1", b"2"]
 
