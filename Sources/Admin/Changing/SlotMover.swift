@@ -15,7 +15,9 @@ struct SlotMover {
 
     /// A batch is the work that a failure repeats, and the step in which the progress is shown.
     private static let batchLimits = (slots: 1024, keys: 100_000)
-    private static let wordsOfRefusedLogins: [Substring] = ["NOAUTH", "WRONGPASS", "NOPERM", "AUTH", "AUTHENTICATION"]
+    private static let wordsOfRefusedLogins: [Substring] = [
+        "NOAUTH", "WRONGPASS", "NOPERM", "AUTH", "AUTHENTICATION", "UNAUTHENTICATED",
+    ]
 
     init(_ cluster: RemoteCluster, slotCount: Int, _ reporter: any Reporter) {
         (self.cluster, self.reporter, total) = (cluster, reporter, slotCount)
