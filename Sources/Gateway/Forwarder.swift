@@ -22,11 +22,14 @@ protocol GatewayJob: AnyObject {
     func stopWaiting(error: String?)
     /// Whether its requests only prepare the command, which has not begun.
     var isPreparing: Bool { get }
+    /// Writes the replies of the first commands that are done, because the job ends early.
+    func writeFinishedReplies(_ client: Forwarder, _ reply: ReplyBuffer)
 }
 
 extension GatewayJob {
     func stopWaiting(error: String?) {}
     var isPreparing: Bool { false }
+    func writeFinishedReplies(_ client: Forwarder, _ reply: ReplyBuffer) {}
 }
 
 /// Thread: the worker's.
@@ -123,7 +126,7 @@ package final class Forwarder {
 
     func advance() {
         guard exchange(&isAlerted, with: false) else { return }
-        guard !isKilled, !session.hasHungUp || mayGoOnWithoutClient() else { return gateway.host.close(session) }
+        guard !isKilled, !session.hasHungUp || mayGoOnWithoutClient() else { return dismissClient() }
         mirror?.deliverMessages(self)
         if let job { advance(job) }
         mirror?.releaseOutputIfDue(self)
@@ -181,6 +184,14 @@ package final class Forwarder {
         guard gateway.now < end else { return !job.isPreparing && allStreams.contains(where: \.isWatchedByOwner) }
         wake(at: end)
         return true
+    }
+
+    /// A client that has only stopped sending still reads the replies of the commands that have run.
+    private func dismissClient() {
+        if session.hasHungUp { job?.writeFinishedReplies(self, gateway.reply) }
+        if !gateway.reply.isEmpty { gateway.host.finishForwarding(for: session, with: gateway.reply) }
+        gateway.reply.clear()
+        gateway.host.close(session)
     }
 
     /// The client has disconnected.

@@ -76,4 +76,15 @@ import Testing
 
         #expect(cluster.takeCounters() == "11")
     }
+
+    @Test(arguments: delays)
+    func `gets the replies of the commands that have run`(fault: ShardFault) {
+        fault.set(true, on: cluster[1])
+        let client = cluster.begin(["INCR a", "INCR c"])
+
+        client.hangUp()
+
+        #expect(cluster.replies(to: client, withinMilliseconds: 2000) == ":1")
+        #expect(client.isClosed)
+    }
 }

@@ -305,10 +305,17 @@ final class Batch: GatewayJob {
         return (lanes[lane].stream.received[range], lanes[lane].stream)
     }
 
-    func writeReplies(to output: ReplyBuffer, _ gateway: Gateway) {
-        assert(inFlight.isEmpty)
+    func writeFinishedReplies(_ client: Forwarder, _ reply: ReplyBuffer) {
+        for lane in lanes.indices where lanes[lane].first >= 0 { collect(from: lane, client) }
+        reply.version = client.session.version
+        writeReplies(to: reply, before: plan.parts.first { answer(to: $0) == nil }?.operation ?? .max, client.gateway)
+    }
+
+    /// - Parameter end: the first command that gets no reply.
+    func writeReplies(to output: ReplyBuffer, before end: Int = .max, _ gateway: Gateway) {
+        assert(inFlight.isEmpty || end < .max)
         var index = 0
-        while index < plan.parts.count {
+        while index < plan.parts.count, plan.parts[index].operation < end {
             let (part, start) = (plan.parts[index], index)
             index += 1
             if !part.isPiece, case .answered(let lane, let range) = part.state {
