@@ -25,6 +25,9 @@ final class SimulatedTransactions {
     }
 
     private static let clientCount = 3
+    private static let timeouts = ["-", "-EXECABORT Transaction discarded because of: "].map {
+        $0 + "CLUSTERDOWN The command has not run"
+    }
 
     /// Whether clients begin new transactions.
     var isBusy = false
@@ -113,7 +116,7 @@ final class SimulatedTransactions {
             }
         } else if reply.begins(with: "-ERR The transaction is committed") {
             isCommitted = true
-        } else if reply.begins(with: "-CLUSTERDOWN The command has not run") {
+        } else if Self.timeouts.contains(where: reply.begins) {
             isCommitted = false
         } else if !reply.begins(with: "-ERR The outcome of the write is unknown") {
             findings.append("\(now): a transaction has ended with \(reply.headLine.text)")
