@@ -129,10 +129,10 @@ private struct Writer {
             output.append(byte: UInt8(truncatingIfNeeded: integer))
         } else if let short = Float(exactly: number) {
             output.append(byte: 0xca)
-            ByteOrder.bigEndian.append(UInt64(short.bitPattern), byteCount: 4, to: output)
+            Endianness.bigEndian.append(UInt64(short.bitPattern), byteCount: 4, to: output)
         } else {
             output.append(byte: 0xcb)
-            ByteOrder.bigEndian.append(number.bitPattern, byteCount: 8, to: output)
+            Endianness.bigEndian.append(number.bitPattern, byteCount: 8, to: output)
         }
     }
 
@@ -141,7 +141,7 @@ private struct Writer {
         let fits = integer < 0 ? integer >> (8 * byteCount - 1) == -1 : integer >> (8 * byteCount) == 0
         guard fits else { return write(integer, as: type + 1, byteCount: 2 * byteCount) }
         output.append(byte: type)
-        ByteOrder.bigEndian.append(UInt64(truncatingIfNeeded: integer), byteCount: byteCount, to: output)
+        Endianness.bigEndian.append(UInt64(truncatingIfNeeded: integer), byteCount: byteCount, to: output)
     }
 }
 
@@ -163,9 +163,9 @@ private struct Reader {
         case 0xa0...0xbf: stack.push(try take(type - 0xa0))
         case 0xc0: stack.pushNil()
         case 0xc2, 0xc3: stack.push(type == 0xc3)
-        case 0xca, 0xcb: stack.push(ByteOrder.bigEndian.float(try take(4 << (type - 0xca))))
+        case 0xca, 0xcb: stack.push(Endianness.bigEndian.float(try take(4 << (type - 0xca))))
         case 0xcc...0xcf: stack.push(try unsigned(byteCount: 1 << (type - 0xcc)))
-        case 0xd0...0xd3: stack.push(Double(ByteOrder.bigEndian.signed(try take(1 << (type - 0xd0)))))
+        case 0xd0...0xd3: stack.push(Double(Endianness.bigEndian.signed(try take(1 << (type - 0xd0)))))
         case 0xd9...0xdb: stack.push(try take(unsigned(byteCount: 1 << (type - 0xd9))))
         case 0xdc, 0xdd: try readArray(count: unsigned(byteCount: 2 << (type - 0xdc)))
         case 0xde, 0xdf: try readMap(count: unsigned(byteCount: 2 << (type - 0xde)))
@@ -195,7 +195,7 @@ private struct Reader {
 
     /// Reads an unsigned integer. As in Redis, numbers from 2⁶³ on become negative.
     private mutating func unsigned(byteCount: Int) throws(LuaError) -> Int {
-        Int(truncatingIfNeeded: ByteOrder.bigEndian.unsigned(try take(byteCount)))
+        Int(truncatingIfNeeded: Endianness.bigEndian.unsigned(try take(byteCount)))
     }
 
     private mutating func take(_ count: Int) throws(LuaError) -> Bytes {

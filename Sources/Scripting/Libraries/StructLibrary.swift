@@ -26,7 +26,7 @@ enum StructLibrary {
     private static func write(
         _ field: Field,
         from position: Int,
-        _ order: ByteOrder,
+        _ order: Endianness,
         _ stack: LuaStack,
         to output: ReplyBuffer
     ) throws(LuaError) {
@@ -68,7 +68,8 @@ enum StructLibrary {
     private static let tooShort = LuaError.argument(2, "data string too short")
 
     /// Pushes the field at the beginning of `rest`, unless it is a filler. Returns its number of bytes.
-    private static func read(_ field: Field, from rest: Bytes, _ order: ByteOrder, _ stack: LuaStack) throws(LuaError)
+    private static func read(_ field: Field, from rest: Bytes, _ order: Endianness, _ stack: LuaStack)
+        throws(LuaError)
         -> Int
     {
         var byteCount = field.byteCount
@@ -121,7 +122,7 @@ private struct Field {
 private struct Format {
     let text: Bytes
     var offset = 0
-    var order = ByteOrder.littleEndian
+    var order = Endianness.littleEndian
     var alignment = 1
 
     mutating func next() throws(LuaError) -> Field? {

@@ -2,7 +2,7 @@
 
 internal import ApusProtocol
 
-enum ByteOrder {
+enum Endianness {
     case littleEndian, bigEndian
 
     /// Appends the lowest bytes of `value`. Bytes beyond the eighth are zero.
