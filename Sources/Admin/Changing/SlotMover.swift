@@ -15,9 +15,7 @@ struct SlotMover {
 
     /// A batch is the work that a failure repeats, and the step in which the progress is shown.
     private static let batchLimits = (slots: 1024, keys: 100_000)
-    private static let wordsOfRefusedLogins: [Substring] = [
-        "NOAUTH", "WRONGPASS", "NOPERM", "AUTH", "AUTHENTICATION", "UNAUTHENTICATED",
-    ]
+    private static let wordsOfRefusedLogins: [Substring] = ["NOAUTH", "WRONGPASS", "NOPERM", "AUTH", "AUTHENTICATION"]
 
     init(_ cluster: RemoteCluster, slotCount: Int, _ reporter: any Reporter) {
         (self.cluster, self.reporter, total) = (cluster, reporter, slotCount)
