@@ -132,6 +132,9 @@ struct Policy {
 
     private func dissolve() -> AutopilotDecision? {
         guard let source = dissolving else { return nil }
+        if source.others.count(where: \.isUp) < writeQuorum, let spare = spares.first {
+            return replicate(spare, source.primary, because: "The shard needs its write quorum to give up its slots.")
+        }
         let targets = lasting.filter { $0.copies.count >= writeQuorum }.sorted { $0.slots.count < $1.slots.count }
         guard !targets.isEmpty else {
             return .wait("No shard has its write quorum, so none can take the slots of \(source.primary.name).")

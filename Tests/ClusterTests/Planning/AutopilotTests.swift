@@ -104,6 +104,25 @@ import Testing
         )
     }
 
+    @Test mutating func `gives a draining shard its write quorum back, and then moves its slots`() {
+        var members = members([["a", "b"], ["b", "c"], ["c", "a"], ["a", "b"], ["c"]])
+        func sentence(quorum: Int) -> String {
+            Policy(Fleet(members), replicaCount: 1, writeQuorum: quorum).next()?.sentence ?? ""
+        }
+        members[0].report?.flags = .isDraining
+        members[1].report = nil
+        members[1].isExpired = true
+        members[8].place.slots = SlotSet()
+
+        #expect(sentence(quorum: 0).contains("from n00 to"))
+        #expect(sentence(quorum: 1) == "Make n40 a replica of n00.")
+
+        var place = members[8].place
+        place.primary = members[0].id
+        members[8] = Fleet.Member(place: place, shard: members[0].shard, report: Report(flags: .isInStep))
+        #expect(sentence(quorum: 1).contains("from n00 to"))
+    }
+
     @Test mutating func `keeps a draining replica that the write quorum needs`() {
         var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
         members[1].report?.flags.insert(.isDraining)
