@@ -11,13 +11,18 @@ package struct TextError: Error, Equatable, CustomStringConvertible {
     package static let slotsChanged = TextError("TRYAGAIN Slots have moved during the query")
     package static let clusterDown = TextError("CLUSTERDOWN The cluster is down")
     static let malformed = TextError("ERR A message between nodes is malformed")
+    /// With these words, the gateway gives up a link for which it is useless to wait.
+    private static let refusedLinkPrefix = "CLUSTERDOWN The command has not run:"
 
     package static func needsSecret(_ subject: StaticString) -> TextError {
         TextError("ERR \(subject) on several shards needs cluster-secret or tls-cluster, and members that are all Apus")
     }
 
     /// Whether another attempt may succeed.
-    var mayPass: Bool { ["TRYAGAIN", "LOADING", "CLUSTERDOWN", "MASTERDOWN"].contains(where: description.hasPrefix) }
+    var mayPass: Bool {
+        [.tryAgain, .loading, .clusterDown, .staleReplica].contains(ErrorKind(description))
+            && !description.hasPrefix(Self.refusedLinkPrefix)
+    }
 }
 
 extension Command {

@@ -51,6 +51,17 @@ def test_a_changed_byte_reaches_neither_the_owner_nor_the_client(start, workers)
         assert "changed on their way" in owner.log() and "changed on their way" in entry.log()
 
 
+def test_a_search_whose_answer_is_always_changed_fails_before_the_timeout(start, workers):
+    port = free_port()
+    owner = start_member(start, "--cluster-announce-bus-port", port, workers=workers)
+    with changing_relay(port, owner.port + 10000):
+        entry = Cluster([owner, start_member(start, workers=workers), start_member(start)]).primaries[1]
+        assert entry.call("FT.CREATE", "i", "SCHEMA", "t", "TEXT") == "OK"
+        assert owner.call("HSET", "{b}", "t", "price-100") == 1
+
+        assert is_error(entry.call("FT.SEARCH", "i", "*"), "CLUSTERDOWN The command has not run: ")
+
+
 def takes_link(node, context):
     with contextlib.suppress(OSError), secure_wire((node.host, node.port + 10000), context) as wire:
         wire.send(f"GATEWAY1{node.id}{node.id}".encode())
