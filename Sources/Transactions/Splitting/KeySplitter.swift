@@ -1,13 +1,16 @@
 // Groups the keys of a command into parts that each go to one shard. `KeyLayout` then writes the request of a part.
 
-/// It keeps its arrays, so that MGET allocates nothing.
+/// It keeps its arrays, so that MGET allocates nothing, and is inlinable, so that other targets specialize it.
+@usableFromInline
 package struct KeySplitter<Key> {
     /// The keys of the present part, in the order of the command.
-    package private(set) var part: [Key] = []
-    private var rest: [Key] = []
+    @usableFromInline package internal(set) var part: [Key] = []
+    @usableFromInline var rest: [Key] = []
 
+    @inlinable
     package init() {}
 
+    @inlinable
     package mutating func begin(_ keys: some Sequence<Key>) {
         assert(rest.isEmpty, "each key of the last command has got a part")
         rest.append(contentsOf: keys)
@@ -17,7 +20,7 @@ package struct KeySplitter<Key> {
     /// left.
     ///
     /// - Parameter onlyNeighbors: whether no key may overtake another, because their order is their priority.
-    @inline(__always)
+    @inlinable
     package mutating func nextPart(onlyNeighbors: Bool = false, areTogether: (Key, Key) -> Bool) -> Bool {
         part.removeAll(keepingCapacity: true)
         guard let first = rest.first else {

@@ -1,14 +1,15 @@
 // Joins the replies to the parts of a split command, as its routing declares.
 
 package import ApusCommands
-package import ApusProtocol
+public import ApusProtocol
 
 /// It keeps its arrays, so that MGET allocates nothing. Memory: borrows the replies until the next `begin`.
+@usableFromInline
 package struct ReplyMerger {
-    private var replies: [Bytes] = []
+    @usableFromInline var replies: [Bytes] = []
     /// The numbers of the keys of all parts, and where those of each part end.
-    private var keys: [Int] = []
-    private var ends: [Int] = []
+    @usableFromInline var keys: [Int] = []
+    @usableFromInline var ends: [Int] = []
     private var elements: [Bytes] = []
 
     package init() {}
@@ -23,7 +24,7 @@ package struct ReplyMerger {
     }
 
     /// - Parameter numbers: the places of the part's keys among those of the command.
-    @inline(__always)
+    @inlinable
     package mutating func add(_ reply: Bytes, keys numbers: some Sequence<Int>) {
         replies.append(reply)
         keys.append(contentsOf: numbers)
