@@ -54,6 +54,7 @@ def old(model: str, name: str, faults: str, violates: str | None = None) -> Conf
 THREE = "ELECTIONS=3 RESTARTS=0"
 ONE = "ELECTIONS=1 RESTARTS=0"
 TWO_SHARDS = "PARTICIPANTS=1 ATTEMPTS=1"
+ENDLESS = "ENDLESS=1 FAULTS=0"
 
 SMALL = [
     Configuration("failover", "2 elections, 1 restart", ""),
@@ -101,6 +102,13 @@ SMALL = [
     without("transactions", "SAVED_DECISION", ALL_OR_NOTHING, f"{TWO_SHARDS} DISK_FAULTS=1"),
     without("transactions", "SAVED_COMMIT", ALL_OR_NOTHING, f"{TWO_SHARDS} DISK_FAULTS=1"),
     without("transactions", "HIDDEN_KEYS", "isolation", f"{TWO_SHARDS} DISK_FAULTS=1 READER=1"),
+    Configuration("scripts", "2 scripts, a transaction, 1 fault", "FAULTS=1"),
+    Configuration("scripts", "endless clients, no faults", ENDLESS),
+    without("scripts", "UNDO_OF_CALLS", ALL_OR_NOTHING),
+    without("scripts", "COUNT_IN_VOTES", ALL_OR_NOTHING),
+    without("scripts", "VOTES_OF_READERS", "serializable"),
+    without("scripts", "ORDER_OF_SHARDS", "noDeadlock", "FAULTS=0"),
+    without("scripts", "QUEUE_BEFORE_CALLS", "noStarvation", ENDLESS),
 ]
 
 LARGE = [
@@ -147,6 +155,12 @@ LARGE = [
     without("transactions", "QUESTION", NO_OPEN_RECORD, TWO_SHARDS),
     without("transactions", "HOME_COMMITS", NO_OPEN_RECORD, TWO_SHARDS),
     without("transactions", "FREE_KEYS", "isolation", f"{TWO_SHARDS} READER=1"),
+    Configuration("scripts", "2 scripts, a transaction, 2 faults", ""),
+    Configuration("scripts", "reaches a commit with whole shards after all faults", "", "noLateCommit"),
+    without("scripts", "UNDO_OF_FIRST_RUN", ALL_OR_NOTHING),
+    without("scripts", "COUNT_IN_CALLS", ALL_OR_NOTHING),
+    without("scripts", "NO_WAIT_IN_CALLS", "noDeadlock", "FAULTS=0"),
+    without("scripts", "LOCKS_IN_ADVANCE", "noStarvation", ENDLESS),
 ]
 
 
