@@ -6,6 +6,8 @@ from collections.abc import Iterator, Sequence
 from jobs import Job, Mode, Result
 
 SLOWEST_COUNT = 15
+FAILED_COUNT = 20
+FAILED_LINE = r"^(?:FAILED |ERROR |E   |✘ ).*$"
 #: The lines in which pytest, the models and Redis's suite give the time of a test. Swift Testing starts all tests at
 #: once, so its times are mostly waits for a thread.
 TIMED_LINES = [
@@ -48,4 +50,8 @@ def summary(plan: Sequence[Job], results: Sequence[Result]) -> Iterator[str]:
         if result.exceeds_budget:
             spent = f"{result.budgeted_seconds:.0f} s of {'CPU' if result.job.mode is Mode.IDLE else 'wall'} time"
             yield f"{result.job.name}: {spent} exceed its budget of {result.job.budget_seconds} s"
+    # A log that was cut short must still name the failed tests.
+    for result in results:
+        if not result.has_passed:
+            yield from (line[:300] for line in re.findall(FAILED_LINE, result.output, re.MULTILINE)[-FAILED_COUNT:])
     yield from failures(plan, results)
