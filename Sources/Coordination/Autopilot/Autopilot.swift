@@ -125,7 +125,7 @@ struct Autopilot: ClusterService {
             news = (status, state.core.now)
             reported = (state.nodes[sender].id, round, state.core.now)
             state.core.send(.report(round: round, orders.report(state)), on: link)
-            if status.state == .idle { dropLeftovers(&state) }
+            if status.state == .idle || status.isHealed { dropLeftovers(&state) }
         case .report(let round, let report):
             adopt(report.pause, &state.core)
             coordinator?.add(report, from: state.nodes[sender].id, round: round)
@@ -145,7 +145,7 @@ struct Autopilot: ClusterService {
     }
 
     /// A node that was away may have missed removals, and a new coordinator has never heard of nodes that had lost their
-    /// address before it joined. An idle coordinator knows no node that has been dead or replaced for so long.
+    /// address before it joined. A healed cluster has no member that has been dead or replaced for so long.
     private func dropLeftovers(_ state: inout ClusterState) {
         let limit = state.core.now - state.core.nodeTimeout * 2
         for index in state.nodes.indices
@@ -233,7 +233,8 @@ struct Autopilot: ClusterService {
         }
         switch decision.step {
         case nil:
-            return (AutopilotStatus(state: .waiting, reason: decision.reason), news?.status.state == .working)
+            let status = AutopilotStatus(state: .waiting, reason: decision.reason, isHealed: coordinator.isHealed)
+            return (status, news?.status.state == .working)
         case .forget(let id):
             state.core.announce(decision.sentence, because: decision.reason)
             if let index = state.nodes.index(of: id) { forget(index, &state) }

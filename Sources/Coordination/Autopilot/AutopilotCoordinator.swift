@@ -23,6 +23,9 @@ struct AutopilotCoordinator: Sendable {
 
     init(firstRound: UInt64) { round = firstRound }
 
+    /// Whether the last decision has found nothing to repair.
+    private(set) var isHealed = false
+
     var isAsking: Bool { askedAt != nil }
     var hasAllReports: Bool { reports.count >= memberCount }
 
@@ -56,6 +59,7 @@ struct AutopilotCoordinator: Sendable {
         )
         let needed = policy.next()
         let absent = fleet.shards.lazy.flatMap(\.others).first { $0.stays && !$0.has(.isInStep) }
+        isHealed = false
         guard needed?.step == nil, absent == nil,
             fleet.shards.allSatisfy({ $0.primary.isUp && $0.primary.stays && !$0.awaitsCopy })
         else {
@@ -65,6 +69,7 @@ struct AutopilotCoordinator: Sendable {
                     .wait("\($0.name) \($0.isUp ? "has not copied its primary yet" : "is dead, and may return").")
                 }
         }
+        isHealed = needed == nil
         // Balancing would work against an administrator who merges shards that exist all the same.
         guard !configuration.allowsCrossSlot else { return needed }
         let optional = improvement(of: Balancer(fleet), configuration, at: now)

@@ -33,7 +33,13 @@ enum AutopilotMessage: Equatable, Sendable {
             case 0 where lines.count == 3:
                 let (round, pause) = (try words.round(), try words.next(PauseSwitch.init(word:)))
                 let state = try words.next { AutopilotStatus.State(rawValue: String($0)) }
-                self = .survey(round: round, pause, AutopilotStatus(state: state, step: lines[1], reason: lines[2]))
+                // Version 1.1 neither sends nor reads this word.
+                let isHealed = (try? words.truth()) == true
+                self = .survey(
+                    round: round,
+                    pause,
+                    AutopilotStatus(state: state, step: lines[1], reason: lines[2], isHealed: isHealed)
+                )
             case 1: self = .report(round: try words.round(), try Report(&words))
             case 2: self = .order(round: try words.round(), try Order(&words))
             case 3: self = .proposal(try words.next(Promise.init(word:)))
@@ -52,7 +58,10 @@ enum AutopilotMessage: Equatable, Sendable {
         let (type, text): (UInt8, String) =
             switch self {
             case .survey(let round, let pause, let status):
-                (0, "\(round) \(pause.word) \(status.state)\n\(status.step)\n\(status.reason)")
+                (
+                    0,
+                    "\(round) \(pause.word) \(status.state)\(status.isHealed ? " true" : "")\n\(status.step)\n\(status.reason)"
+                )
             case .report(let round, let report): (1, "\(round) \(report.text)")
             case .order(let round, let order): (2, "\(round) \(order.text)")
             case .proposal(let promise): (3, promise.word)

@@ -27,4 +27,6 @@ public struct AutopilotStatus: Equatable, Sendable {
     public var step = ""
     /// Why that step is taken, or why none is.
     public var reason = ""
+    /// Whether it waits only to improve a cluster that lacks nothing.
+    var isHealed = false
 }
