@@ -22,7 +22,7 @@ extension Keyspace {
         }
     }
 
-    private func size(of entry: Entry) -> Int? {
+    func size(of entry: Entry) -> Int? {
         switch entry.type {
         case .string: entry.string.byteCount
         case .list: ListValue(entry: entry, keyspace: self).count

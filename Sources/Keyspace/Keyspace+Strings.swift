@@ -9,6 +9,7 @@ public struct MutableBytes {
     public let count: Int
     /// The block of a string that is outside its entry. A snapshot may still need its bytes.
     private let block: StringBlock?
+    @safe fileprivate unowned(unsafe) var journal: Journal?
 
     init(base: UnsafeMutableRawPointer, count: Int, of block: StringBlock? = nil) {
         unsafe self.base = base
@@ -23,7 +24,7 @@ public struct MutableBytes {
         }
         nonmutating set {
             precondition(index >= 0 && index < count, "the bytes to write are outside of the string")
-            block?.preserve(index..<index + 1)
+            willChange(index..<index + 1)
             unsafe base.storeBytes(of: newValue, toByteOffset: index, as: UInt8.self)
         }
     }
@@ -31,11 +32,18 @@ public struct MutableBytes {
     /// Copies `bytes` to `offset`. They must fit.
     public func write(_ bytes: Bytes, at offset: Int) {
         precondition(offset >= 0 && bytes.count <= count - offset, "the bytes to write are outside of the string")
-        block?.preserve(offset..<offset + bytes.count)
+        willChange(offset..<offset + bytes.count)
         unsafe (base + offset).copyMemory(from: bytes.base, byteCount: bytes.count)
     }
 
     public var bytes: Bytes { unsafe Bytes(base: base, count: count) }
+
+    @inline(__always)
+    private func willChange(_ range: Range<Int>) {
+        guard let block else { return }
+        block.preserve(range)
+        journal?.note(bytes: range, of: block)
+    }
 
     func clear(_ range: Range<Int>) {
         precondition(range.lowerBound >= 0 && range.upperBound <= count, "the bytes to write are outside of the string")
@@ -218,7 +226,9 @@ extension Keyspace {
         if entry.isOutside {
             let previousCount = entry.block.count
             grow(entry, to: byteCount)
-            return (entry.mutableBytes, previousCount)
+            var string = entry.mutableBytes
+            string.journal = journal(of: entry)
+            return (string, previousCount)
         }
         return entry.string.withBytes { string in
             let newCount = max(byteCount, string.count)
@@ -255,14 +265,15 @@ extension Keyspace {
         let block = entry.block
         let count = max(byteCount, block.count)
         if count <= block.capacity, !block.isReadAsArgument {
+            if count > block.count { journal(of: entry)?.noteEnd(from: block.count, of: block) }
             block.count = count
             return
         }
         let capacity = count > block.count ? Keyspace.capacity(for: count) : count
         let copy = StringBlock(count: count, capacity: capacity, memory: memory)
         copy.mutableBytes.write(block.bytes, at: 0)
+        freeValue(of: entry, lazily: false)
         entry.block = copy
-        block.free(to: memory)
     }
 
     /// The capacity for a string that grows: twice its length, or 1 MiB more if it is longer than 1 MiB. It is rounded

@@ -102,6 +102,10 @@ public final class Keyspace {
     var lazyFreeList = LazyFreeList()
     /// The kinds of removals that leave large values to `collectGarbage`.
     public var lazyFreeing: LazyFreeing = []
+    /// Set while a log protects keys of this partition.
+    @safe unowned(unsafe) var undoLog: UndoLog?
+    /// The part of `usedBytes` that is in the copies of an `UndoLog` and in `Drafts`. It must evict no key.
+    public internal(set) var undoBytes = 0
 
     /// Creates a keyspace that is not part of a node and has all keys in one partition.
     ///

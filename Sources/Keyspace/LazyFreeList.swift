@@ -104,6 +104,7 @@ extension Keyspace {
 
     /// Frees the memory that the value has outside the entry. The caller must then replace the value or free the entry.
     func freeValue(of entry: Entry, lazily: Bool) {
+        if let journal = journal(of: entry) { return journal.setValueAside(in: self, freesLazily: lazily) }
         guard lazily, let value = entry.largeValue else { return entry.freeOutside(to: memory) }
         lazyFreeList.catchUp(at: now, memory: memory)
         lazyFreeList.freeLater(value)

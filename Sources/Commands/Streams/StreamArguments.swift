@@ -101,7 +101,7 @@ extension Call {
         in value: StreamValue,
         under keyIndex: Int
     ) -> StreamConsumer {
-        if let consumer = group.consumer(named: arguments[index]) {
+        if let consumer = value.consumer(named: arguments[index], of: group) {
             consumer.seenTime = now
             return consumer
         }

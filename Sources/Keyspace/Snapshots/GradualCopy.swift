@@ -268,7 +268,7 @@ extension Payload {
         }
     }
 
-    fileprivate var outsideUsedBytes: Int {
+    var outsideUsedBytes: Int {
         switch self {
         case .integer, .short: 0
         case .outside(let block): block.usedBytes

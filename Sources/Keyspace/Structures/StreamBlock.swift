@@ -17,7 +17,7 @@ struct StreamBlock: BitwiseCopyable {
     let id: StreamID
     private let base: UnsafeMutableRawPointer
     /// The offset of the last entry in a bare block. Trimming by id needs it often. 0 in the full form.
-    fileprivate let lastOffset: UInt32
+    let lastOffset: UInt32
     /// The number of the block in the copy that a snapshot is making, counted from 1. 0: the copy does not need this
     /// block, or there is no copy.
     var copyNumber: UInt32 = 0

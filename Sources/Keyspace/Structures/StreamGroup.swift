@@ -190,6 +190,11 @@ public struct StreamGroup: NamedRecord, Hashable {
         get { unsafe base.pointee.entriesRead }
         nonmutating set { unsafe base.pointee.entriesRead = newValue.flatMap { $0 < 0 ? nil : $0 } }
     }
+    var releaseCount: Int64 {
+        get { unsafe base.pointee.releases }
+        nonmutating set { unsafe base.pointee.releases = newValue }
+    }
+
     var pending: OrderedTree<PendingOrder> {
         get { unsafe base.pointee.pending }
         nonmutating _modify { yield unsafe &base.pointee.pending }

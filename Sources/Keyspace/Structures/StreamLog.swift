@@ -64,6 +64,18 @@ struct StreamLog {
     /// The rank of the block that could contain `id`: the last one that begins at or before it, or the first one.
     func rankOfBlock(for id: StreamID) -> Int { max(0, blocks.rank(of: BlockOrder.Bound(after: id)) - 1) }
 
+    /// The rank of the block that has this id.
+    func rank(ofBlock id: StreamID) -> Int? {
+        guard !blocks.isEmpty, case let rank = rankOfBlock(for: id), blocks[rank].id == id else { return nil }
+        return rank
+    }
+
+    /// Puts back a block that was removed, in the form that it has.
+    func insert(_ block: StreamBlock, memory: Memory) {
+        parts.packBytes += block.pack.usedBytes
+        parts.blocks.insert(block, at: BlockOrder.Bound(before: block.id), memory: memory)
+    }
+
     /// Appends a block. The previous last block gets the bare form, which uses less memory.
     func append(_ block: StreamBlock, memory: Memory) {
         giveLastBlock(.bare, memory: memory)

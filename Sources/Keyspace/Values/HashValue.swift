@@ -34,6 +34,7 @@ public struct HashValue: AggregateValue {
     }
 
     var table: ElementTable { @inline(__always) get { unsafe ElementTable(base: entry.structure) } }
+    private var journal: Journal? { @inline(__always) get { keyspace.journal(of: entry) } }
 
     /// The number of fields. This includes expired fields that are not removed yet.
     public var count: Int { isSmall ? pack.count / 2 : table.count }
@@ -97,6 +98,7 @@ public struct HashValue: AggregateValue {
             case .at(let time): time
             }
         let element = Element(field: field, value: value, expiry: expiry)
+        journal?.note(field: field, was: place.map { table[$0] })
         if let place {
             table.replace(at: place, with: element, in: keyspace.environment)
         } else {
@@ -125,7 +127,9 @@ public struct HashValue: AggregateValue {
 
     public func remove(_ found: Found) {
         switch found.place {
-        case .element(let place): table.remove(at: place, in: keyspace.environment)
+        case .element(let place):
+            journal?.note(table[place])
+            table.remove(at: place, in: keyspace.environment)
         case .offset(let offset):
             var changed = pack
             changed.remove(at: offset, count: 2, memory: keyspace.memory)
@@ -139,7 +143,9 @@ public struct HashValue: AggregateValue {
     /// a search for `field`.
     public func setExpiry(_ expiry: Int64?, of field: Bytes, _ found: Found) {
         switch found.place {
-        case .element(let place): table.setExpiry(expiry, at: place, memory: keyspace.memory)
+        case .element(let place):
+            journal?.note(table[place])
+            table.setExpiry(expiry, at: place, memory: keyspace.memory)
         case .offset:
             guard let expiry else { return }
             convert()

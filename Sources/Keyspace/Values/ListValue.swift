@@ -27,6 +27,7 @@ public struct ListValue: AggregateValue {
     private var pack: Listpack { @inline(__always) get { unsafe Listpack(base: entry.structure) } }
     private var quicklist: Quicklist { @inline(__always) get { unsafe Quicklist(base: entry.structure) } }
     private var memory: Memory { keyspace.memory }
+    private var journal: Journal? { @inline(__always) get { keyspace.journal(of: entry) } }
     private var limit: ListNodeLimit {
         ListNodeLimit(keyspace.limits.listNodeSize, aloneFrom: keyspace.limits.listAloneByteCount)
     }
@@ -88,6 +89,7 @@ public struct ListValue: AggregateValue {
             }
             convertToQuicklist()
         }
+        journal?.noteSplice(of: end == .head ? 0..<0 : count..<count, by: 1, in: self)
         quicklist.push(text, at: end, limit: limit, memory: memory)
     }
 
@@ -102,6 +104,7 @@ public struct ListValue: AggregateValue {
             }
             convertToQuicklist()
         }
+        journal?.noteSplice(of: index..<index, by: 1, in: self)
         quicklist.insert(text, at: index, limit: limit, memory: memory)
     }
 
@@ -118,6 +121,7 @@ public struct ListValue: AggregateValue {
             }
             convertToQuicklist()
         }
+        journal?.noteSplice(of: index..<index + 1, by: 1, in: self)
         quicklist.replace(at: index, with: text, limit: limit, memory: memory)
         convertToListpackIfSmall()
     }
@@ -129,6 +133,7 @@ public struct ListValue: AggregateValue {
             pack.removeElements(range, memory: memory)
             return store(pack)
         }
+        journal?.noteSplice(of: range, in: self)
         quicklist.remove(range, limit: limit, memory: memory)
         convertToListpackIfSmall()
     }
@@ -141,6 +146,7 @@ public struct ListValue: AggregateValue {
             pack.pop(at: end, memory: memory, body)
             return store(pack)
         }
+        journal?.noteSplice(of: end == .head ? 0..<1 : count - 1..<count, in: self)
         quicklist.pop(at: end, limit: limit, memory: memory, body)
         if quicklist.nodeCount <= 1 { convertToListpackIfSmall() }
     }
@@ -160,10 +166,22 @@ public struct ListValue: AggregateValue {
             removed = pack.remove(sought, atMost: most, backwards: backwards, memory: memory)
             store(pack)
         } else {
+            journal?.noteRemoval(of: sought, atMost: most, backwards: backwards, in: self)
             removed = quicklist.remove(sought, atMost: most, backwards: backwards, limit: limit, memory: memory)
             convertToListpackIfSmall()
         }
         return removed
+    }
+
+    /// Replaces elements of a quicklist for a `Journal`, which notes the change itself.
+    func splice(_ range: Range<Int>, with elements: PackedElements) {
+        quicklist.remove(range, limit: limit, memory: memory)
+        for number in 0..<elements.count {
+            // Both orders use `push` at their end of the list, which fills the nodes.
+            let (element, index) =
+                range.lowerBound == 0 ? (elements.count - 1 - number, 0) : (number, range.lowerBound + number)
+            elements.withElement(element) { quicklist.insert($0, at: index, limit: limit, memory: memory) }
+        }
     }
 
     /// Appends the elements of an untrusted listpack in RDB format. Returns whether it is valid.
@@ -208,7 +226,8 @@ public struct ListValue: AggregateValue {
     }
 
     /// Converts a quicklist that has become short to a listpack.
-    private func convertToListpackIfSmall() {
+    func convertToListpackIfSmall() {
+        if let journal { return journal.mayShrink = quicklist.nodeCount <= 1 }
         if let pack = quicklist.unwrap(within: limit, memory: memory) {
             store(pack)
         } else if quicklist.count == 0 {

@@ -39,6 +39,8 @@ public struct SetValue: AggregateValue {
         }
     }
 
+    private var journal: Journal? { @inline(__always) get { keyspace.journal(of: entry) } }
+
     /// Makes the entry point to the structure after a change.
     func store(_ form: Form) {
         switch form {
@@ -93,6 +95,7 @@ public struct SetValue: AggregateValue {
         case .table(let table):
             let hash = hash(member)
             guard table.find(member, hash: hash) == nil else { return false }
+            journal?.note(member: member, wasPresent: false)
             table.insert(Element(field: member), hash: hash, in: keyspace.environment)
             return true
         case .listpack(let pack): return insert(member, into: pack)
@@ -129,6 +132,7 @@ public struct SetValue: AggregateValue {
             return true
         case .table(let table):
             guard let place = table.find(member, hash: hash(member)) else { return false }
+            journal?.note(member: member, wasPresent: true)
             table.remove(at: place, in: keyspace.environment)
             return true
         }
@@ -218,6 +222,7 @@ public struct SetValue: AggregateValue {
         case .table(let table):
             let place = table.randomPlace(using: &keyspace.random)
             body(.bytes(table[place].field))
+            journal?.note(member: table[place].field, wasPresent: true)
             table.remove(at: place, in: keyspace.environment)
         }
     }

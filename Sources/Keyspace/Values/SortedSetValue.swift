@@ -32,6 +32,7 @@ public struct SortedSetValue: AggregateValue {
     }
 
     var members: SortedMembers { unsafe SortedMembers(base: entry.aggregate.base) }
+    private var journal: Journal? { @inline(__always) get { keyspace.journal(of: entry) } }
 
     public var count: Int { isSmall ? pack.count / 2 : members.count }
 
@@ -65,13 +66,16 @@ public struct SortedSetValue: AggregateValue {
         if isSmall {
             insertSmall(member, score, at: pack.offset(for: member, score))
         } else {
+            journal?.note(member: member, hadScore: nil)
             members.insert(member, score: score, in: keyspace.environment)
         }
     }
 
     public func setScore(_ score: Double, of found: Found) {
         switch found.place {
-        case .element(let element): members.setScore(score, of: element, memory: keyspace.memory)
+        case .element(let element):
+            journal?.note(member: element.member, hadScore: found.score)
+            members.setScore(score, of: element, memory: keyspace.memory)
         case .offset(let offset):
             // Copies the member, because its bytes are in the listpack, which is about to change.
             let member = pack[offset].withBytes { $0.array }
@@ -85,7 +89,9 @@ public struct SortedSetValue: AggregateValue {
 
     public func remove(_ found: Found) {
         switch found.place {
-        case .element(let element): members.remove(element, in: keyspace.environment)
+        case .element(let element):
+            journal?.note(member: element.member, hadScore: found.score)
+            members.remove(element, in: keyspace.environment)
         case .offset(let offset):
             var changed = pack
             changed.remove(at: offset, count: 2, memory: keyspace.memory)
@@ -180,6 +186,7 @@ public struct SortedSetValue: AggregateValue {
 
     public func remove(_ ranks: Range<Int>) {
         guard !ranks.isEmpty else { return }
+        journal?.noteRemoval(of: ranks, in: self)
         guard isSmall else { return members.remove(ranks, in: keyspace.environment) }
         var changed = pack
         guard let offset = changed.offset(ofIndex: 2 * ranks.lowerBound) else { return }

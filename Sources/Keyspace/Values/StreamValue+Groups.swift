@@ -5,7 +5,12 @@ public import ApusProtocol
 extension StreamValue {
     public var groupCount: Int { log.groupCount }
 
-    public func group(named name: Bytes) -> StreamGroup? { log.group(named: name) }
+    /// The caller may change the position of the group.
+    public func group(named name: Bytes) -> StreamGroup? {
+        guard let group = log.group(named: name) else { return nil }
+        journal?.note(group: name, of: self)
+        return group
+    }
 
     /// Visits the groups in the order of their names.
     public func forEachGroup(_ body: (StreamGroup) -> Void) { log.forEachGroup(body) }
@@ -13,12 +18,16 @@ extension StreamValue {
     /// Adds a group. The stream must not have a group with this name.
     @discardableResult
     public func addGroup(_ name: Bytes, lastID: StreamID, entriesRead: Int64?) -> StreamGroup {
+        journal?.note(group: name, of: self)
         let group = StreamGroup(name: name, lastID: lastID, entriesRead: entriesRead, memory: memory)
         log.add(group, memory: memory)
         return group
     }
 
-    public func remove(_ group: StreamGroup) { log.remove(group, memory: memory) }
+    public func remove(_ group: StreamGroup) {
+        journal?.noteRemoval(of: group, from: self)
+        log.remove(group, memory: memory)
+    }
 
     // MARK: Positions
 
@@ -66,14 +75,23 @@ extension StreamValue {
 
     // MARK: Consumers
 
+    /// The caller may change the times of the consumer.
+    public func consumer(named name: Bytes, of group: StreamGroup) -> StreamConsumer? {
+        guard let consumer = group.consumer(named: name) else { return nil }
+        journal?.note(consumer: name, of: group)
+        return consumer
+    }
+
     /// Adds a consumer. The group must not have a consumer with this name.
     public func addConsumer(_ name: Bytes, to group: StreamGroup, seen: Int64, active: Int64) -> StreamConsumer {
-        group.addConsumer(name, seenTime: seen, activeTime: active, memory: memory)
+        journal?.note(consumer: name, of: group)
+        return group.addConsumer(name, seenTime: seen, activeTime: active, memory: memory)
     }
 
     /// Removes a consumer with all its pending entries.
     public func remove(_ consumer: StreamConsumer, from group: StreamGroup) {
-        consumer.pending.forEach(in: 0..<consumer.pending.count) { log.preservePending($0, of: group) }
+        consumer.pending.forEach(in: 0..<consumer.pending.count) { willChangePending($0, of: group) }
+        journal?.note(consumer: consumer.name, of: group)
         group.remove(consumer, memory: memory)
     }
 
@@ -81,19 +99,19 @@ extension StreamValue {
 
     /// Records that an entry was delivered. Replaces an older record of the same entry.
     public func put(_ entry: PendingEntry, in group: StreamGroup) {
-        log.preservePending(entry.id, of: group)
+        willChangePending(entry.id, of: group)
         group.put(entry, memory: memory)
     }
 
     /// Changes the record of a pending entry. Its consumer must stay the same.
     public func update(_ entry: PendingEntry, in group: StreamGroup) {
-        log.preservePending(entry.id, of: group)
+        willChangePending(entry.id, of: group)
         group.update(entry, memory: memory)
     }
 
     /// Records that an entry was released. It is then pending without a consumer, even if it was not pending before.
     public func release(_ entry: PendingEntry, in group: StreamGroup) {
-        log.preservePending(entry.id, of: group)
+        willChangePending(entry.id, of: group)
         group.release(entry, memory: memory)
     }
 
@@ -115,8 +133,13 @@ extension StreamValue {
     /// Removes a pending entry that was acknowledged. Returns whether it was pending.
     @discardableResult
     public func acknowledge(_ id: StreamID, in group: StreamGroup) -> Bool {
-        log.preservePending(id, of: group)
+        willChangePending(id, of: group)
         return group.acknowledge(id, memory: memory)
+    }
+
+    private func willChangePending(_ id: StreamID, of group: StreamGroup) {
+        log.preservePending(id, of: group)
+        journal?.note(pending: id, of: group)
     }
 }
 

@@ -63,6 +63,7 @@ extension StreamValue {
     /// already.
     public func entryID(of message: StreamMessage, now: Int64) -> StreamID? {
         guard let producers = log.producers else { return nil }
+        journal?.noteProducers(of: self)
         producers.forgetStale(of: message.producer, now: now, memory: memory)
         guard let producer = producers.producer(named: message.producer) else { return nil }
         return message.withName { producer.message(named: $0)?.entry }
@@ -81,6 +82,7 @@ extension StreamValue {
     public func noteRepetition() { log.producers?.counts.repeated &+= 1 }
 
     private func producersInUse() -> StreamProducers {
+        journal?.noteProducers(of: self)
         if let producers = log.producers { return producers }
         let producers = StreamProducers(keyspace.limits.streamMessages, memory: memory)
         log.producers = producers

@@ -21,6 +21,7 @@ public struct StreamValue: AggregateValue {
 
     var log: StreamLog { unsafe StreamLog(base: entry.aggregate.base) }
     var memory: Memory { keyspace.memory }
+    var journal: Journal? { @inline(__always) get { keyspace.journal(of: entry) } }
 
     public var count: Int { log.state.count }
     public var state: StreamState { log.state }
@@ -133,7 +134,9 @@ public struct StreamValue: AggregateValue {
     public func append(_ id: StreamID, fields: Arguments) {
         let log = log
         precondition(id > log.state.lastID && fields.count % 2 == 0, "the ID or the fields are invalid")
+        if !log.blocks.isEmpty { journal?.noteBlock(at: log.blocks.count - 1, of: self) }
         if !takesMore(fields) {
+            journal?.noteBlock(id, of: self)
             log.append(StreamBlock.make(id: id, fields: fields, memory: memory), memory: memory)
         }
         log.change(blockAt: log.blocks.count - 1, memory: memory) { $0.appending(id, fields: fields, memory: memory) }
@@ -175,6 +178,7 @@ public struct StreamValue: AggregateValue {
             offset = entry.endOffset
             guard !entry.isDeleted, entry.id >= id else { continue }
             guard entry.id == id else { return false }
+            journal?.noteBlock(at: rank, of: self)
             if reader.count == 1 {
                 log.removeBlock(at: rank, memory: memory)
             } else {
@@ -202,9 +206,13 @@ public struct StreamValue: AggregateValue {
     /// - Returns: false if an entry has a greater id than `lastID`.
     public func setState(lastID: StreamID, maxDeletedID: StreamID, entriesAdded: Int64) -> Bool {
         let log = log
+        journal?.noteState(of: self)
         if log.state.count == 0 {
             // Removes blocks that contain only deleted entries, because their ids may be greater than `lastID`.
-            while !log.blocks.isEmpty { log.removeBlock(at: 0, memory: memory) }
+            while !log.blocks.isEmpty {
+                journal?.noteBlock(at: 0, of: self)
+                log.removeBlock(at: 0, memory: memory)
+            }
         }
         guard lastValidID <= lastID else { return false }
         (log.state.lastID, log.state.maxDeletedID, log.state.entriesAdded) = (lastID, maxDeletedID, entriesAdded)
@@ -243,6 +251,7 @@ public struct StreamValue: AggregateValue {
                 if !isApproximate { removed += trimFirstBlock(to: goal) }
                 break
             }
+            journal?.noteBlock(at: 0, of: self)
             log.removeBlock(at: 0, memory: memory)
             log.state.count -= reader.count
             removed += reader.count
@@ -256,6 +265,7 @@ public struct StreamValue: AggregateValue {
     private func trimFirstBlock(to goal: TrimGoal) -> Int {
         let log = log
         var removed = 0
+        journal?.noteBlock(at: 0, of: self)
         log.change(blockAt: 0, memory: memory) { block in
             var block = block
             let reader = StreamBlockReader(block)

@@ -1,0 +1,201 @@
+// Takes back all changes of keys since a moment, at a cost that follows the changes and not the sizes of the values.
+//
+// A value in a single block is copied before its first change, and so is a boxed one, whose copy shares its memory. Any
+// other value gets a `Journal`. If a command removes or replaces such a value, it is set aside instead of being freed.
+
+internal import ApusProtocol
+
+/// A key in a database, with bytes of its own.
+struct StoredKey: Hashable {
+    let bytes: [UInt8]
+    let keyHash: UInt64
+    let slot: Int
+    let database: Int
+
+    init(_ key: Key, in database: Int) {
+        bytes = key.bytes.array
+        keyHash = key.hash
+        slot = key.slot
+        self.database = database
+    }
+
+    func withKey<Result>(_ body: (Key) -> Result) -> Result {
+        bytes.withBytes { body(Key(bytes: $0, hash: keyHash, slot: slot)) }
+    }
+
+    func hash(into hasher: inout Hasher) { hasher.combine(keyHash) }
+}
+
+/// Thread: the one that has locked the partitions. They stay locked from the first `protect` until `commit` or
+/// `rollBack`, after which the log can be used again.
+public final class UndoLog {
+    /// The state of a key before its first change.
+    struct Original {
+        enum Value {
+            case absent
+            /// The log owns the entry.
+            case whole(Entry)
+            case journaled(Journal)
+        }
+
+        let key: StoredKey
+        @safe unowned(unsafe) let keyspace: Keyspace
+        let value: Value
+    }
+
+    /// Up to so many keys are found without `indices`.
+    private static let shortCount = 16
+
+    private(set) var originals: [Original] = []
+    private var indices: [StoredKey: Int] = [:]
+    /// By the addresses of their values.
+    private var journals: [UInt: Journal] = [:]
+
+    public init() {}
+
+    /// Must be called before a key is created, changed or removed. If the key has expired, it is removed for good.
+    public func protect(_ key: Key, in database: Int, of keyspace: Keyspace) {
+        let entry = keyspace.find(key, in: database, writing: true)?.entry
+        guard index(of: key, in: database) == nil else {
+            if let entry, let journal = journal(of: entry), journal.isDearerThanCopy() {
+                keyspace.replaceByCopy(key, in: database)
+            }
+            return
+        }
+        let stored = StoredKey(key, in: database)
+        guard let entry else { return add(stored, .absent, keyspace) }
+        if let journal = Journal(of: entry, under: stored, in: keyspace) {
+            return add(stored, .journaled(journal), keyspace)
+        }
+        add(stored, .whole(keyspace.copy(of: entry)), keyspace)
+    }
+
+    /// Keeps all changes.
+    public func commit() {
+        for index in originals.indices { originals[index].keyspace.undoLog = nil }
+        if journals.values.contains(where: \.mayShrink) { shrinkLists() }
+        for original in originals {
+            switch original.value {
+            case .absent: break
+            case .whole(let entry):
+                original.keyspace.undoBytes -= entry.usedBytes
+                original.keyspace.free(entry, lazily: true)
+            case .journaled(let journal): journal.freeValueIfSetAside()
+            }
+        }
+        removeAll()
+    }
+
+    /// Gives all protected keys their former values, encodings and expiries.
+    public func rollBack() {
+        for original in originals {
+            original.keyspace.takeOut(original.key).map { original.keyspace.free($0, lazily: true) }
+        }
+        restoreOriginals(recordingRedo: false)
+    }
+
+    // MARK: For drafts and values
+
+    func journal(of entry: Entry) -> Journal? { journals.isEmpty ? nil : entry.address.flatMap { journals[$0] } }
+
+    func original(of key: StoredKey) -> Original.Value? {
+        key.withKey { index(of: $0, in: key.database) }.map { originals[$0].value }
+    }
+
+    /// Protects and removes a key, without a copy.
+    func setAside(_ key: StoredKey, of keyspace: Keyspace) {
+        guard let entry = keyspace.takeOut(key) else { return add(key, .absent, keyspace) }
+        guard let journal = Journal(of: entry, under: key, in: keyspace) else {
+            return add(key, .whole(entry), keyspace)
+        }
+        add(key, .journaled(journal), keyspace)
+        keyspace.free(entry, lazily: true)
+    }
+
+    /// No protected key may have an entry.
+    func restoreOriginals(recordingRedo: Bool) {
+        for original in originals {
+            let (key, keyspace) = (original.key, original.keyspace)
+            switch original.value {
+            case .absent: break
+            case .whole(let entry):
+                keyspace.undoBytes -= entry.usedBytes
+                keyspace.insert(entry, as: key)
+            case .journaled(let journal): journal.undo(in: keyspace, recordingRedo: recordingRedo)
+            }
+        }
+        for original in originals { original.keyspace.undoLog = nil }
+        removeAll()
+    }
+
+    private func index(of key: Key, in database: Int) -> Int? {
+        guard indices.isEmpty else { return indices[StoredKey(key, in: database)] }
+        return originals.indices.first { index in
+            originals[index].key.keyHash == key.hash && originals[index].key.database == database
+                && originals[index].key.bytes.withBytes { $0.isEqual(to: key.bytes) }
+        }
+    }
+
+    private func add(_ key: StoredKey, _ value: Original.Value, _ keyspace: Keyspace) {
+        keyspace.undoLog = self
+        switch value {
+        case .absent: break
+        case .whole(let entry): keyspace.undoBytes += entry.usedBytes
+        case .journaled(let journal): journals[journal.address] = journal
+        }
+        originals.append(Original(key: key, keyspace: keyspace, value: value))
+        guard originals.count > Self.shortCount else { return }
+        for index in indices.count..<originals.count { indices[originals[index].key] = index }
+    }
+
+    /// A list keeps its encoding while it has a journal.
+    private func shrinkLists() {
+        for original in originals {
+            let entry = original.keyspace.storedEntry(of: original.key)
+            guard let entry, entry.encoding == .quicklist, journal(of: entry)?.mayShrink == true else { continue }
+            ListValue(entry: entry, keyspace: original.keyspace).convertToListpackIfSmall()
+        }
+    }
+
+    private func removeAll() {
+        let isShort = indices.isEmpty
+        originals.removeAll(keepingCapacity: isShort)
+        if !journals.isEmpty { journals.removeAll(keepingCapacity: isShort) }
+        if !isShort { indices = [:] }
+    }
+}
+
+extension Keyspace {
+    /// Returns the journal in which changes of the value must be noted before they happen.
+    @inline(__always)
+    func journal(of entry: Entry) -> Journal? { undoLog == nil ? nil : findJournal(of: entry) }
+
+    @inline(never)
+    private func findJournal(of entry: Entry) -> Journal? { undoLog?.journal(of: entry) }
+
+    /// Removes the entry of a key, even if it has expired. The caller then owns it.
+    func takeOut(_ key: StoredKey) -> Entry? {
+        let place = key.withKey { self[key.database][key.slot].find($0.bytes, hash: $0.hash, in: environment) }
+        return place.map { takeOut($0, slot: key.slot, in: key.database, shrinking: false) }
+    }
+
+    func insert(_ entry: Entry, as key: StoredKey) { key.withKey { insert(entry, $0, in: key.database) } }
+
+    fileprivate func copy(of entry: Entry) -> Entry {
+        let copy = Entry.make(
+            entry.key,
+            expiry: entry.expiry,
+            payload: entry.payload.copy(in: environment),
+            memory: memory
+        )
+        copy.access = entry.access
+        return copy
+    }
+
+    /// Ends the growth of a journal. Its value is set aside, and later commands change the copy.
+    func replaceByCopy(_ key: Key, in database: Int) {
+        guard let entry = takeOut(StoredKey(key, in: database)) else { return }
+        insert(copy(of: entry), key, in: database)
+        free(entry, lazily: true)
+    }
+}
