@@ -77,3 +77,18 @@ int apus_lua_convert(char *_Nonnull text, const char *_Nonnull format, char conv
 
 /// Returns the offset of `part` in `text`, or -1. Swift does not import `memmem`.
 long apus_lua_search(const void *_Nonnull text, size_t count, const void *_Nonnull part, size_t part_count);
+
+/// A stack on which a function can pause, while its thread goes on with other work.
+typedef struct apus_fiber apus_fiber;
+
+/// Returns NULL if the system refuses the memory.
+apus_fiber *_Nullable apus_fiber_create(void (*_Nonnull body)(void *_Nonnull), void *_Nonnull argument);
+
+/// The body must not be suspended.
+void apus_fiber_destroy(apus_fiber *_Nonnull fiber);
+
+/// Runs the body until it suspends or returns. After a return, the next call begins it again.
+void apus_fiber_resume(apus_fiber *_Nonnull fiber);
+
+/// Called by the body.
+void apus_fiber_suspend(apus_fiber *_Nonnull fiber);

@@ -230,6 +230,9 @@ public final class ScriptEnvironment {
             && stack.pushField(ReplyReader.countedField, of: result) == .boolean
     }
 
+    /// Ends the running script with an error that it cannot catch.
+    public func abort(_ text: String) { machine.abort(text) }
+
     /// Calls `function`, and pushes its result or its error.
     private func call(_ function: LuaReference, _ arguments: Arguments, keyCount: Int) -> Bool {
         stack.push(function)
