@@ -25,13 +25,10 @@ extension KeyCommands {
         let pattern = KeyPattern(call.arguments[1])
         let opening = call.reply.openArray()
         var count = 0
-        forEachShownSlot(call) { keyspace, slot in
-            keyspace.forEachKey(inSlot: slot, of: call.database) { entry in
-                guard pattern.fits(entry.key) else { return true }
-                call.reply.bulk(entry.key)
-                count += 1
-                return true
-            }
+        forEachShownKey(call) { key in
+            guard pattern.fits(key) else { return }
+            call.reply.bulk(key)
+            count += 1
         }
         call.reply.closeArray(opening, count: count)
     }
@@ -55,8 +52,13 @@ extension KeyCommands {
         let opening = call.reply.openArray()
         var found = 0
         let next = scan(from: cursor, count: options.count, call) { entry in
-            guard options.fits(entry) else { return }
+            guard options.fits(entry.key, typeName: call.shownTypeName(of: entry)), call.shows(entry) else { return }
             call.reply.bulk(entry.key)
+            found += 1
+        }
+        call.drafts?.forEachNewKey(in: call.database, slots: PortableCursor.slots(from: cursor.number, to: next)) {
+            guard options.fits($0, typeName: $1) else { return }
+            call.reply.bulk($0)
             found += 1
         }
         call.reply.closeArray(opening, count: found)
@@ -113,13 +115,22 @@ extension KeyCommands {
             }
             if let chosen, let entry = chosen.randomKey(in: call.database) {
                 attempts -= 1
-                if attempts == 0 || chosen.contains(call.key(of: entry.key), in: call.database) {
+                if !call.shows(entry) {
+                    if attempts == 0 { break }
+                } else if attempts == 0 || chosen.contains(call.key(of: entry.key), in: call.database) {
                     return call.reply.bulk(entry.key)
                 }
             }
             total = count(call)
         }
-        call.reply.null()
+        guard call.drafts != nil else { return call.reply.null() }
+        // The transaction has removed most of the keys in the tables, and may have created others.
+        var (chosen, seenCount) = ([UInt8]?.none, 0)
+        forEachShownKey(call) { key in
+            seenCount += 1
+            if call.keyspace.randomNumber(below: seenCount) == 0 { chosen = key.array }
+        }
+        if let chosen { chosen.withBytes(call.reply.bulk) } else { call.reply.null() }
     }
 
     // MARK: Counting keys
@@ -139,7 +150,7 @@ extension KeyCommands {
         guard call.host.isRouted, call.isClusterEnabled else { return call.reply.integer(count(call)) }
         var count = 0
         forEachShownSlot(call) { count += $0.count(inSlot: $1, of: call.database) }
-        call.reply.integer(count)
+        call.reply.integer(call.drafts?.keyCount(in: call.database, committed: count) ?? count)
     }
 
     /// The gateway adds up the shards, so only the slot map decides for it. After a move, the keys of a lost slot are
@@ -153,6 +164,17 @@ extension KeyCommands {
                 }
             }
         }
+    }
+
+    @inline(__always)
+    private static func forEachShownKey(_ call: Call, _ body: (Bytes) -> Void) {
+        forEachShownSlot(call) { keyspace, slot in
+            keyspace.forEachKey(inSlot: slot, of: call.database) { entry in
+                if call.shows(entry) { body(entry.key) }
+                return true
+            }
+        }
+        call.drafts?.forEachNewKey(in: call.database, slots: 0..<slotCount) { key, _ in body(key) }
     }
 
     private static func count(_ call: Call) -> Int {
@@ -178,6 +200,7 @@ extension KeyCommands {
         syntax: "[flush-type(ASYNC@4.0.0 | SYNC@6.2.0)]"
     ) { call throws(CommandError) in
         let isLazy = try isFlushLazy(call)
+        if let drafts = call.drafts { return call.flush(call.database..<call.database + 1, in: drafts) }
         // The change is reported before the keys are removed, because a flush aborts a transaction only if a watched
         // key exists.
         call.didChangeDatabase(call.database, count: count(call))
@@ -203,6 +226,7 @@ extension KeyCommands {
         syntax: "[flush-type(ASYNC@4.0.0 | SYNC@6.2.0)]"
     ) { call throws(CommandError) in
         let isLazy = try isFlushLazy(call)
+        if let drafts = call.drafts { return call.flush(0..<call.databaseCount, in: drafts) }
         call.host.willFlushAll()
         call.didChangeDatabase(nil, count: call.keyspaces.reduce(0) { $0 + $1.totalCount })
         for keyspace in call.keyspaces { keyspace.flushAll(lazily: isLazy) }
@@ -327,9 +351,9 @@ struct ScanOptions {
         return defaultCount
     }
 
-    func fits(_ entry: Entry) -> Bool {
-        if let type, !type.isWord(entry.typeName) { return false }
-        return fits(entry.key)
+    func fits(_ key: Bytes, typeName: @autoclosure () -> StaticString?) -> Bool {
+        if let type, typeName().map({ type.isWord($0) }) != true { return false }
+        return fits(key)
     }
 
     /// Whether `name`, which is a key, member or field, matches the pattern, if there is one.

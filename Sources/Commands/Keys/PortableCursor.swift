@@ -42,6 +42,11 @@ public struct PortableCursor {
         slot == slotCount ? 0 : tag << 39 | (isAtTarget ? 1 << 38 : 0) | position << 14 | UInt64(slot)
     }
 
+    /// The slots that a step between two cursors has completed.
+    static func slots(from first: UInt64, to next: UInt64) -> Range<Int> {
+        Self(number: first).slot..<(next == 0 ? slotCount : Self(number: next).slot)
+    }
+
     /// Whether the last node has stopped because another one has the next keys.
     public var isBetweenShards: Bool { tag == 0 && number != 0 }
 

@@ -65,6 +65,10 @@ public enum SortCommands {
             try elements.weigh(call, &request)
             elements.sort(&request)
         }
+        if let values = call.patternValues {
+            if values.missing.isEmpty { elements.forEachResult(call, &request) { _ in } }
+            guard values.missing.isEmpty else { return call.reply.null() }
+        }
         guard let destination = request.destination else {
             call.reply.array(elements.count * max(1, request.fetches.count))
             return elements.forEachResult(call, &request) { value in
@@ -78,6 +82,6 @@ public enum SortCommands {
                 value.withBytes { list.push($0, at: .tail) }
             }
         }
-        if request.mayDifferOnReplica { try propagateResult(call, call.key(destination)) }
+        if request.mayDifferOnReplica || call.patternValues != nil { try propagateResult(call, call.key(destination)) }
     }
 }

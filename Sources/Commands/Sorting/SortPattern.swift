@@ -46,8 +46,10 @@ struct SortPattern {
     /// Whether `call` may use the pattern's keys. In a cluster without `cluster-allow-cross-slot`, its text must prove that
     /// they are in the slot of the sorted key.
     func isInReach(of call: Call) -> Bool {
-        call.host.mayUseAnySlot || (hasFixedSlot && hashSlot(of: text) == call.key(1).slot)
+        call.patternValues != nil || call.host.mayUseAnySlot || stays(in: call.key(1).slot)
     }
+
+    func stays(in slot: Int) -> Bool { hasFixedSlot && hashSlot(of: text) == slot }
 
     /// Whether the pattern alone determines the slot of its keys: no glob character stands before the end of its hash
     /// tag, or none in the whole pattern if it has no hash tag.
@@ -75,12 +77,15 @@ extension Call {
     /// that the pattern names. Passes nil if the key or field is missing, or the key has another type.
     func dereference<Result>(_ pattern: SortPattern, _ body: (StringValue?) -> Result) -> Result {
         guard pattern.hasAsterisk else { return body(nil) }
-        return pattern.name.withBytes { name in
-            let key = keyspace.key(name)
-            guard let entry = read(key) else { return body(nil) }
-            guard let field = pattern.field else { return body(entry.isString ? entry.string : nil) }
-            guard entry.type == .hash else { return body(nil) }
-            return body(HashValue(entry: entry, keyspace: keyspace(of: key)).find(field)?.value)
-        }
+        guard let patternValues else { return pattern.name.withBytes { body(value(ofKey: $0, field: pattern.field)) } }
+        let known = patternValues.value(of: PatternValues.Name(key: pattern.name, field: pattern.field?.array))
+        return if let known { known.withBytes { body(.bytes($0)) } } else { body(nil) }
+    }
+
+    func value(ofKey name: Bytes, field: Bytes?) -> StringValue? {
+        let key = key(of: name)
+        guard let entry = read(key) else { return nil }
+        guard let field else { return entry.isString ? entry.string : nil }
+        return entry.type == .hash ? HashValue(entry: entry, keyspace: keyspace(of: key)).find(field)?.value : nil
     }
 }

@@ -115,6 +115,20 @@ struct SortRequest {
         return does
     }
 
+    /// Whether a pattern is out of reach for a node that has only the slot of the sorted key.
+    static func namesOtherSlots(_ arguments: Arguments) -> Bool {
+        var does = false
+        forEachOption(in: arguments) { index in
+            let pattern = SortPattern(arguments[index + 1])
+            guard
+                arguments[index].isWord("GET")
+                    ? !pattern.isElement : arguments[index].isWord("BY") && pattern.hasAsterisk
+            else { return }
+            if !pattern.stays(in: hashSlot(of: arguments[1])) { does = true }
+        }
+        return does
+    }
+
     /// Visits the position of each option keyword, unless the keyword is the last argument.
     private static func forEachOption(in arguments: Arguments, _ visit: (Int) -> Void) {
         var index = 2

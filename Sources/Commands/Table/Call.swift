@@ -107,6 +107,9 @@ public final class Call {
     public var reportsDetails = false
     /// The changes since the executor last recorded them; nil while changes are not recorded.
     public var effects: Effects?
+    /// Set while the command runs for a script across shards.
+    package var drafts: Drafts?
+    package var patternValues: PatternValues?
     /// The keys that the last command wants to wait for. The executor resets it to nil.
     public var waitRequest: WaitRequest?
     /// Whether the executor has more to do after the command's body, such as blocking the client, serving other blocked

@@ -54,6 +54,8 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let empties = CommandTraits(rawValue: 1 << 16)
     /// In a cluster, it changes shared definitions and no keys. So the gateway of a replica can run it, too.
     public static let changesDefinitions = CommandTraits(rawValue: 1 << 17)
+    /// It reads an index, and in a cluster asks all shards itself.
+    public static let queriesAllShards = CommandTraits(rawValue: 1 << 25)
 
     // MARK: Rights to databases and channels
 

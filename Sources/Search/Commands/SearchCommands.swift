@@ -49,6 +49,7 @@ enum SearchCommands {
             summary,
             arity: arity,
             flags: .readonly,
+            traits: .queriesAllShards,
             group: .search,
             since: since,
             complexity: "O(N) where N is the number of documents that the command examines",

@@ -41,6 +41,7 @@ enum LabelCommands {
             summary,
             arity: .atLeast(arity),
             flags: .readonly,
+            traits: .queriesAllShards,
             group: .timeSeries,
             since: "8.0.0",
             complexity: "O(N) where N is the number of series and samples that the command examines",
