@@ -114,7 +114,7 @@ let package = Package(
         floor("JSON", on: belowFeatures + ["Expressions"]),
         floor("VectorSets", on: belowFeatures + ["CSystem", "Kernels"], settings: fastInTests),
         floor("Engine", on: belowEngine + ["CSystem", "COpenSSL", "Scripting"]),
-        floor("Transactions", on: belowEngine + ["Engine"]),
+        floor("Transactions", on: belowEngine + ["Engine", "Scripting"]),
         floor("ScatterGather", on: ["Protocol", "Cluster", "Commands", "Engine", "System"], settings: small),
         floor("Search", on: belowQueries + ["CText", "Kernels", "JSON", "VectorSets", "System"]),
         floor("Sketches", on: belowFeatures + ["CSystem", "Configuration", "Engine"]),

@@ -42,12 +42,16 @@ extension Forwarder {
         let (gateway, session) = (gateway, session)
         let (executor, topology) = (gateway.executor, gateway.topology)
         guard isAdmitted || !router.mayRunHere(first.command, first.arguments) else { return nil }
+        let isUndone = router.takeUndone()
         watches.releaseIfEnded(by: router)
         if let refusal = Gateway.refusal(under: topology.map), first.command.routing != .subscription {
             if first.command.runsTransaction { executor.endTransaction(session) }
             return begin(FixedReply(error: refusal), for: first)
         }
-        if gateway.isAcrossShards(first.command, first.arguments) {
+        if isUndone, first.command.runsTransaction {
+            return begin(TransactionJob.make(self, isUndone: true), for: first)
+        }
+        if isUndone || gateway.isAcrossShards(first.command, first.arguments) {
             expectsForwarding = true
             return begin(CrossShardJob(first.command, OwnedArguments(copying: first.arguments), self), for: first)
         }

@@ -215,6 +215,7 @@ package final class Gateway {
 
     /// Called about ten times per second.
     package func tick() {
+        coordination.tick()
         for link in links.outgoing { link.tick() }
         for link in links.incoming { link.tick() }
         if links.incoming.contains(where: \.isClosed) { listLinks() }

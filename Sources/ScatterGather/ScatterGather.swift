@@ -32,6 +32,7 @@ package final class ScatterGather: @unchecked Sendable {
         )
         if map.ownership.hasAllKeys, map.isPrimary || !canAsk || isAtomic { return false }
         guard canAsk else { throw TextError.needsSecret(subject) }
+        if executor.mayAskShards { return true }
         guard !isAtomic else {
             throw TextError("ERR \(subject) on several shards cannot run in a transaction or a script")
         }

@@ -10,6 +10,8 @@ public struct Capabilities: OptionSet, Sendable {
     public static let gatewayDatabases = Capabilities(rawValue: 0x10)
     /// The node accepts gateway links whose bytes are signed with `cluster-secret`.
     public static let signedLinks = Capabilities(rawValue: 0x20)
+    /// The node runs the calls of scripts across shards, and knows their records.
+    public static let tentativeCalls = Capabilities(rawValue: 0x40)
 }
 
 extension MembershipMark {

@@ -64,6 +64,10 @@ public final class SlotMap: Sendable {
     public let gatewayObstacle: String?
     /// The address of a member whose version has no transactions across shards.
     public let memberWithoutTransactions: String?
+    /// Whether `knowsTentativeCalls`, and the keys may be on several shards.
+    public let sendsScriptsAcrossShards: Bool
+    /// Whether no member is known to lack `Capabilities.tentativeCalls`.
+    public let knowsTentativeCalls: Bool
     private let cachedOwnership = Mutex<SlotOwnership?>(nil)
 
     init(_ state: ClusterState) {
@@ -101,6 +105,8 @@ public final class SlotMap: Sendable {
         ownsAllSlots = state.myself.slots.count == slotCount
         gatewayObstacle = state.isForgotten ? "the cluster has forgotten this node" : state.foreignMemberObstacle
         memberWithoutTransactions = state.memberWithoutTransactions
+        sendsScriptsAcrossShards = state.sendsScriptsAcrossShards
+        knowsTentativeCalls = state.knowsTentativeCalls
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
@@ -133,6 +139,8 @@ public final class SlotMap: Sendable {
         ownsAllSlots = map.ownsAllSlots
         gatewayObstacle = map.gatewayObstacle
         memberWithoutTransactions = map.memberWithoutTransactions
+        sendsScriptsAcrossShards = map.sendsScriptsAcrossShards
+        knowsTentativeCalls = map.knowsTentativeCalls
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -158,6 +166,8 @@ public final class SlotMap: Sendable {
         undecided = (SlotSet(), SlotSet())
         readable = SlotSet()
         memberWithoutTransactions = nil
+        sendsScriptsAcrossShards = false
+        knowsTentativeCalls = false
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
         }

@@ -54,6 +54,17 @@ extension ClusterState {
         core.nodes.indices.first { core.nodes[$0].reported.lacksTransactions }.map(core.address)
     }
 
+    var sendsScriptsAcrossShards: Bool {
+        let isOneShard =
+            core.slots.migrating.isEmpty && core.nodes.indices.contains { core.nodes[$0].slots.count == slotCount }
+        return !isOneShard && knowsTentativeCalls
+    }
+
+    /// A member that has been silent since the start gets no link, and so does not count.
+    var knowsTentativeCalls: Bool {
+        core.nodes.indices.allSatisfy { core.nodes[$0].reported.capabilities?.contains(.tentativeCalls) != false }
+    }
+
     /// The number of slots with a known owner.
     public var assignedSlotCount: Int { core.slots.assignedCount }
     /// The slots that are MIGRATING or IMPORTING on this node, ascending.

@@ -112,7 +112,7 @@ public struct AccessControl {
         }
     }
 
-    private func accessRefusal(
+    func accessRefusal(
         of command: Command,
         _ arguments: Arguments,
         _ session: Session,
@@ -127,7 +127,7 @@ public struct AccessControl {
         return denial.error(user, command, in: context, followsRedis70: executor.followsRedis70)
     }
 
-    private func denial(of command: Command, _ arguments: Arguments, _ session: Session, database: Int) -> Denial? {
+    func denial(of command: Command, _ arguments: Arguments, _ session: Session, database: Int) -> Denial? {
         guard isRestricted(session), session.router?.exempts(command) != true else { return nil }
         return session.user?.denial(of: command, arguments, database: database)
             ?? session.secondUser?.denial(of: command, arguments, database: database)

@@ -107,7 +107,7 @@ struct Admission {
         }
         if let denial = denial(of: work) { return denial }
         if isReadOnly, !flags.isDisjoint(with: [.write, .mayReplicate]) {
-            return CommandRefusal(.wrongContext, "ERR Write commands are not allowed from read-only scripts.")
+            return .readOnlyScript
         }
         // A script that has begun to write is not stopped, which would leave it half done.
         guard flags.contains(.write), !hasWritten else { return nil }

@@ -59,6 +59,7 @@ extension Executor: CallHost {
     }
 
     public func report(_ kind: KeyChange.Kind, of key: Key, database: Int) {
+        if frame.tentative?.holds(kind, of: key, database: database) == true { return }
         let observers = observers(of: key)
         // Each write reports these two kinds. The way through the keyspace would double the instructions of a SET.
         switch kind {

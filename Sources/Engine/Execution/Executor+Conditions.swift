@@ -51,7 +51,9 @@ extension Executor {
         if adopted.publishedSlotMap !== former {
             slotMeter.forgetStatisticsOfMovedSlots(from: former, to: adopted.publishedSlotMap)
         }
-        call.effects = recorder == nil && frame.overlay == nil ? nil : call.effects ?? Effects()
+        call.effects =
+            recorder == nil && frame.overlay == nil && frame.tentative?.keepsDrafts != true
+            ? nil : call.effects ?? Effects()
         workerObstacles.replace(formerObstacles, with: adopted.obstacles, isStalled: isStalled)
         updateMeasuring()
         if core.isClusterEnabled { confirmLease() }

@@ -23,6 +23,8 @@ extension Executor {
     /// Whether the commands of a transaction or of a script are running.
     public var isInTransaction: Bool { frame.isInTransaction }
     public var isInScript: Bool { frame.isInScript }
+    /// See `CallContext.mayAskShards`.
+    package var mayAskShards: Bool { frame.context?.mayAskShards == true }
     public var isRouted: Bool { session?.isRouted == true }
     /// Whether changes were recorded in the present run.
     public var hasRecordedInRun: Bool { frame.hasRecorded }

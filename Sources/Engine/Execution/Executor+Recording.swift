@@ -53,7 +53,9 @@ extension Executor {
     func log() {
         call.concludeEffects()
         if let overlay = frame.overlay, let effects = call.effects { overlay.divert(effects) }
-        if !call.command.keyRange.isSingle, let recorder, recorder.isMovingSlots, let effects = call.effects {
+        if !call.command.keyRange.isSingle, let recorder, recorder.isMovingSlots, frame.tentative?.keepsDrafts != true,
+            let effects = call.effects
+        {
             recorder.addResults(to: effects, on: self)
         }
         if !isInTransaction { recordEffects() }

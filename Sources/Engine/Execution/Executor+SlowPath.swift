@@ -130,6 +130,11 @@ extension Executor {
             return keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }
         }
         if case .postponed = interruption { return interruption }
+        if frame.wasUndone {
+            frame.wasUndone = false
+            session.router?.scriptNeedsOtherShards()
+            return session.isRouted ? .elsewhere : .postponed(.busy)
+        }
         if self.obstacles.contains(.measured) {
             logger.noteRequest(command, arguments, session)
             keyMeter.sampleKeys(of: command, arguments, session)

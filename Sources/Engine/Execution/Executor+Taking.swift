@@ -120,6 +120,12 @@ extension Executor {
         case .nothing: return .none
         case .everything, .allValues, .allKeys: return partitions.all
         case .transaction:
+            // A script that needs more partitions could not begin again.
+            if core.runsScriptsConcurrently, !isClusterEnabled, let transaction = session?.transaction,
+                transaction.flags.contains(.runsScript), !transaction.canBeUndone
+            {
+                return partitions.all
+            }
             let watched = session?.watches.reduce(PartitionSet.none) { $0.union($1.partitions) } ?? .none
             return watched.union(session?.transaction?.partitions ?? .none)
         case .slot(let index):

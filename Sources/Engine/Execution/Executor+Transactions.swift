@@ -11,7 +11,10 @@ extension Executor {
     func runTransaction(_ session: Session) {
         guard let transaction = session.transaction else { return reply.error("ERR EXEC without MULTI") }
         let isBroken = session.watches.contains { $0.isBroken || hasExpired($0) }
-        endTransaction(session)
+        let isTentative =
+            transaction.flags.contains(.runsScript) && !transaction.isAborted && !isBroken
+            && TentativeRun.suits(session, transaction, on: self)
+        if isTentative { session.endQueue() } else { endTransaction(session) }
         session.obstacles.remove(.asking)
         if transaction.isAborted {
             noteReplyWithoutData(to: call.command)
@@ -20,8 +23,17 @@ extension Executor {
         if isBroken { return reply.nullArray() }
 
         let (exec, arguments) = (call.command, call.arguments)
-        reply.array(transaction.queued.count)
-        runQueue(transaction, from: 0, session)
+        func run() {
+            reply.array(transaction.queued.count)
+            runQueue(transaction, from: 0, session)
+        }
+        if !isTentative {
+            run()
+        } else if tentativeRun.attempt(for: session, run) {
+            unwatch(session)
+        } else {
+            session.queueAgain(transaction, needing: core.partitions.all)
+        }
         call.restore(exec, arguments)
         // Now serve the clients that wait for keys which the queued commands have changed.
         if call.isObserved || frame.lateReply != nil { call.mustHandleWaits = true }
@@ -50,6 +62,7 @@ extension Executor {
                 continue
             }
             performInside(queued.command, queued.arguments.arguments, session)
+            if frame.tentative?.isAbandoned == true { return }
             if frame.takePauseRequest(), index + 1 < transaction.queued.count {
                 frame.lateReply?.rest = pause(transaction, before: index + 1)
                 return
@@ -59,6 +72,7 @@ extension Executor {
 
     /// Runs a command of a transaction or script.
     func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
+        frame.tentative?.protectKeys(of: command, arguments)
         readCounter()
         _ = keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, .none, session) }
         if session.obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
@@ -149,8 +163,7 @@ extension Executor {
 
     /// Ends the transaction and the watches, as EXEC, DISCARD and RESET do.
     public func endTransaction(_ session: Session) {
-        session.transaction = nil
-        session.obstacles.remove(.transaction)
+        session.endQueue()
         unwatch(session)
     }
 

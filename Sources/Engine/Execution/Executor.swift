@@ -130,6 +130,7 @@ public final class Executor {
     public private(set) lazy var maintainer = Maintainer(self)
     public private(set) lazy var writableReplica = WritableReplica(self)
     public private(set) lazy var logger = CommandLogger(self)
+    private(set) lazy var tentativeRun = TentativeRun(self)
 
     private let requests = RequestBatch()
     /// A prepared request for each of `requests`.

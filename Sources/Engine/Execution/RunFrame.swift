@@ -35,6 +35,12 @@ struct RunFrame {
     var heldMessages: [(publication: Publication, isSharded: Bool)]?
     /// Set while commands run on the keys of other shards.
     var overlay: (any KeyOverlay)?
+    /// Set while the commands can be undone. The executor owns it.
+    @safe unowned(unsafe) var tentative: TentativeRun?
+    /// Whether the last request was undone, and must run again.
+    var wasUndone = false
+    /// Set while a call runs for the script or MULTI of another node.
+    private(set) var context: CallContext?
     /// Whether another node has published the events of the running command.
     private(set) var isQuiet = false
     /// Whether a change runs that another node has recorded.
@@ -82,6 +88,11 @@ struct RunFrame {
     mutating func leaveScript(to caller: Caller) {
         isInScript = false
         (isInTransaction, lateReply, replyStart) = (caller.isInTransaction, caller.lateReply, caller.replyStart)
+    }
+
+    mutating func setContext(_ context: CallContext?) {
+        self.context = context
+        isInScript = context?.isInScript == true
     }
 
     /// Lets the next command run as one of a file, because another node has recorded it.

@@ -31,7 +31,7 @@ extension Executor {
     func publishMemory() {
         call.hold.set.forEach { partition in
             let keyspace = call.hold.keyspace(ofSlot: partition)
-            let used = keyspace.usedBytes
+            let used = keyspace.usedBytes - keyspace.undoBytes
             let change = used - core.observers[partition].publishedBytes
             if change != 0 {
                 core.observers[partition].publishedBytes = used

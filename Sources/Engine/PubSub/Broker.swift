@@ -35,6 +35,12 @@ public final class Broker {
     @discardableResult
     public func publish(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
         var publication: Publication { Publication(channel: channel.array, message: message.array) }
+        if let tentative = executor.frame.tentative {
+            tentative.hold(HeldMessage(publication, sharded ? .sharded : .plain))
+            // The message keeps its place among the changes for the replicas.
+            if !core.isClusterEnabled { call.propagateMessage(sharded ? "SPUBLISH" : "PUBLISH", channel, message) }
+            return core.channels.receiverCount(of: channel, sharded: sharded)
+        }
         if executor.frame.heldMessages != nil {
             executor.frame.heldMessages?.append((publication, sharded))
             return core.channels.receiverCount(of: channel, sharded: sharded)
@@ -63,6 +69,20 @@ public final class Broker {
     func publish(_ publication: Publication, sharded: Bool) {
         publication.channel.withBytes { channel in
             publication.message.withBytes { _ = publish($0, to: channel, sharded: sharded) }
+        }
+    }
+
+    func publish(keyEvent message: Bytes, to channel: Bytes) {
+        guard let tentative = executor.frame.tentative else { return _ = deliver(message, to: channel) }
+        tentative.hold(HeldMessage(Publication(channel: channel.array, message: message.array), .keyEvent))
+    }
+
+    /// Publishes a message whose transaction has committed.
+    func release(_ held: HeldMessage) {
+        let (publication, isSharded) = (held.publication, held.kind == .sharded)
+        guard held.kind == .keyEvent || !core.isClusterEnabled else { return publish(publication, sharded: isSharded) }
+        publication.channel.withBytes { channel in
+            publication.message.withBytes { _ = deliver($0, to: channel, sharded: isSharded) }
         }
     }
 

@@ -13,12 +13,12 @@ public struct KeyEventPublisher {
         let name = unsafe Bytes(base: event.name.utf8Start, count: event.name.utf8CodeUnitCount)
         if events.contains(.keyspaceChannel) {
             (Array("__keyspace@\(database)__:".utf8) + key.array).withBytes {
-                _ = executor.broker.deliver(name, to: $0)
+                executor.broker.publish(keyEvent: name, to: $0)
             }
         }
         if events.contains(.keyeventChannel) {
             (Array("__keyevent@\(database)__:".utf8) + name.array).withBytes {
-                _ = executor.broker.deliver(key, to: $0)
+                executor.broker.publish(keyEvent: key, to: $0)
             }
         }
     }
@@ -30,7 +30,7 @@ public struct KeyEventPublisher {
         func counted(_ name: [UInt8]) -> [UInt8] { Array("\(name.count):".utf8) + name }
         func send(_ message: [UInt8], on kind: String, _ subject: [UInt8]) {
             let channel = Array("__\(kind)@\(database)__:".utf8) + subject
-            message.withBytes { message in channel.withBytes { _ = executor.broker.deliver(message, to: $0) } }
+            message.withBytes { message in channel.withBytes { executor.broker.publish(keyEvent: message, to: $0) } }
         }
         let (name, key) = (Array(event.description.utf8), key.array)
         let (bar, newline) = ([UInt8(ascii: "|")], UInt8(ascii: "\n"))

@@ -231,7 +231,7 @@ enum FunctionCommands {
         scope: .everything,
         reportingErrors { call throws(ScriptError) in
             let (reply, libraries) = (call.reply, call.scripts.libraries)
-            let running = call.executor.adopted.slowScripts.first { $0.kind == .functions }
+            let running = call.slowScripts.first { $0.kind == .functions }
             if running == nil, let busyText = call.executor.busyText { throw ScriptError(text: busyText) }
             reply.map(2)
             reply.bulk("running_script")

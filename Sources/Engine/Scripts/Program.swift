@@ -25,6 +25,8 @@ final class Program: Sendable {
     let needsAllPartitions = Atomic<Bool>(false)
     /// Whether a run has used other slots than those of its declared keys. If so, later runs wait for all reserved keys.
     let usesOtherSlots = Atomic<Bool>(false)
+    /// The number of runs that begin as transactions across shards, because a recent one has needed that.
+    let crossShardRunCount = Atomic<Int>(0)
 
     init(script source: Bytes) throws(ScriptError) {
         (kind, name, self.source) = (.scripts, SHA1.hexDigest(of: source), source.array)
@@ -51,6 +53,21 @@ struct Script {
     }
 
     var name: String { program.entries[index].name }
+
+    func isReadOnly(under command: Command) -> Bool {
+        command.flags.contains(.readonly) || flags?.contains(.noWrites) == true
+    }
+
+    /// Throws if the flags of the script keep `command` from running it.
+    func checkFlags(for command: Command, isInCluster: Bool, isStale: Bool = false) throws(ScriptError) {
+        if flags?.contains(.noCluster) == true, isInCluster {
+            throw ScriptError("Can not run script on cluster, 'no-cluster' flag is set.")
+        }
+        if isStale, flags?.contains(.allowStale) != true { throw ScriptError(text: CommandRefusal.stale.text) }
+        if flags?.contains(.noWrites) == false, command.flags.contains(.readonly) {
+            throw ScriptError("Can not execute a script with write flag using *_ro command.")
+        }
+    }
 
     /// The flags by which `command` is admitted when it runs this script.
     func admissionFlags(of command: Command) -> CommandFlags {

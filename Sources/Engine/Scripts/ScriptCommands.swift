@@ -35,35 +35,46 @@ public enum ScriptCommands {
             complexity: "Depends on the Lua code.",
             scope: .script(naming),
             syntax: "<\(naming.rawValue)> <numkeys:integer> [<key:key>...] [<arg>...]",
-            reportingErrors { call throws(ScriptError) in
-                try run(call, naming)
-            }
+            reportingErrors { call throws(ScriptError) in try run(call) }
         )
     }
 
-    private static func run(_ call: Call, _ naming: Command.ScriptNaming) throws(ScriptError) {
+    private static func run(_ call: Call) throws(ScriptError) {
         let (executor, session) = (call.executor, call.session)
         // Monitors see the script before its commands.
         if executor.obstacles.contains(.monitored) { executor.monitors.show(call.command, call.arguments, session) }
-        // For EVAL, and for EVALSHA with a digest of the right length, Redis checks the number of keys first.
-        let checksKeysFirst = naming == .source || naming == .digest && call.arguments[1].count == 40
-        let earlyCount = checksKeysFirst ? try keyCount(call, naming) : nil
-        // Earlier commands of a transaction may have replaced the script with which it was admitted.
-        let script =
-            if let admitted = session.script.take(), !executor.isInTransaction { admitted } else {
-                try executor.core.scripts.script(call.arguments[1], as: naming)
-            }
-        let count = if let earlyCount { earlyCount } else { try keyCount(call, naming) }
-        try executor.scriptRunner.run(script, keyCount: count, call, session)
+        let (script, keyCount) = try resolve(call.command, call.arguments) { naming throws(ScriptError) in
+            // Earlier commands of a transaction may have replaced the script with which it was admitted.
+            if let admitted = session.script.take(), !executor.isInTransaction { return admitted }
+            return try executor.core.scripts.script(call.arguments[1], as: naming)
+        }
+        func run() throws(ScriptError) { try executor.scriptRunner.run(script, keyCount: keyCount, call, session) }
+        guard !executor.isInTransaction, TentativeRun.suits(session, nil, on: executor) else { return try run() }
+        _ = try executor.tentativeRun.attempt(for: session, run)
     }
 
-    private static func keyCount(_ call: Call, _ naming: Command.ScriptNaming) throws(ScriptError) -> Int {
-        guard let count = parseInteger(call.arguments[2]) else {
+    /// Finds the script of a call, and checks its number of keys.
+    @inline(__always)
+    static func resolve(
+        _ command: Command,
+        _ arguments: Arguments,
+        find: (Command.ScriptNaming) throws(ScriptError) -> Script
+    ) throws(ScriptError) -> (script: Script, keyCount: Int) {
+        guard case .script(let naming) = command.scope else { preconditionFailure("the command runs no script") }
+        // For EVAL, and for EVALSHA with a digest of the right length, Redis checks the number of keys first.
+        let checksKeysFirst = naming == .source || naming == .digest && arguments[1].count == 40
+        let earlyCount = checksKeysFirst ? try keyCount(arguments, naming) : nil
+        let script = try find(naming)
+        return if let earlyCount { (script, earlyCount) } else { (script, try keyCount(arguments, naming)) }
+    }
+
+    private static func keyCount(_ arguments: Arguments, _ naming: Command.ScriptNaming) throws(ScriptError) -> Int {
+        guard let count = parseInteger(arguments[2]) else {
             throw ScriptError(
                 naming == .function ? "Bad number of keys provided" : "value is not an integer or out of range"
             )
         }
-        guard count <= call.arguments.count - 3 else {
+        guard count <= arguments.count - 3 else {
             throw ScriptError("Number of keys can't be greater than number of args")
         }
         guard count >= 0 else { throw ScriptError("Number of keys can't be negative") }
@@ -180,7 +191,7 @@ public enum ScriptCommands {
             tips: ["request_policy:all_shards", "response_policy:one_succeeded"],
             scope: .everything,
             reportingErrors { call throws(ScriptError) in
-                try call.executor.adopted.killSlowScripts(kind)
+                try call.killSlowScripts(kind)
                 call.reply.ok()
             }
         )

@@ -35,6 +35,10 @@ public final class ScriptRegistry: Sendable {
     let longCount = Atomic<Int>(0)
     /// Whether a script that has locked some partitions waits for all the others.
     let isOneTakingAll = Atomic<Bool>(false)
+    /// Whether any program may have a `crossShardRunCount`.
+    let hasCrossedShards = Atomic<Bool>(false)
+    /// The slow scripts whose calls run on other nodes. They hold no partition, so they are not among the conditions.
+    let slowAcrossShards = Mutex<[SlowScript]>([])
     private let isDebugging = Atomic<Bool>(false)
 
     /// Increases whenever a program may have been removed.

@@ -14,10 +14,14 @@ extension ScriptRunner: ScriptHost {
         let reply = executor.reply
         reply.clear()
         reply.version = version
-        guard let command = command(for: arguments) else {
-            return refuse("ERR Unknown Redis command called from script")
+        guard let command = rules.command(for: arguments) else {
+            return refuse(ScriptCallRules.unknownCommandText)
         }
         if let refusal = admit(command, arguments, run) ?? noteWrite(command, run) {
+            guard executor.frame.tentative?.isAbandoned != true else {
+                reply.null()
+                return reply.unsent
+            }
             executor.meter.countRefusal(of: command.index)
             return refuse(refusal)
         }
@@ -25,11 +29,11 @@ extension ScriptRunner: ScriptHost {
         if let late = executor.frame.takeLateReply(), !complete(late) {
             return refuse("ERR The command has not replied in time")
         }
-        return reply.hasOverflowed ? refuse("ERR The reply exceeds 'script-memory-limit'") : reply.unsent
+        return reply.hasOverflowed ? refuse(ScriptCallRules.largeReplyText) : reply.unsent
     }
 
     func permitsForScript(_ arguments: Arguments) -> Bool? {
-        guard let command = command(for: arguments), command.arity.allows(arguments.count) else { return nil }
+        guard let command = rules.command(for: arguments), command.arity.allows(arguments.count) else { return nil }
         return executor.access.isAllowed(command, arguments, session)
     }
 
@@ -40,13 +44,7 @@ extension ScriptRunner: ScriptHost {
     func logForScript(_ text: String, level: Int) { executor.host.logForScript(text, level: level) }
 
     private var session: Session { executor.call.session }
-
-    private func command(for arguments: Arguments) -> Command? {
-        guard let command = executor.table(of: session).command(for: arguments),
-            !command.lacksSubcommand(for: arguments)
-        else { return nil }
-        return command
-    }
+    private var rules: ScriptCallRules { ScriptCallRules(executor: executor, session: session) }
 
     private func refuse(_ text: String) -> Bytes {
         executor.reply.clear()
@@ -59,10 +57,7 @@ extension ScriptRunner: ScriptHost {
 
     /// Returns an error if the script must not run the command.
     private func admit(_ command: Command, _ arguments: Arguments, _ run: Run) -> String? {
-        guard command.arity.allows(arguments.count) else {
-            return "ERR Wrong number of args calling Redis command from script"
-        }
-        guard isAllowed(command) else { return "ERR This Redis command is not allowed from script" }
+        if let refusal = rules.refusal(of: command, arguments) { return refusal }
         var work = WorkUnit(
             .scriptCall(arguments, isReadOnly: run.isReadOnly, hasWritten: run.hasWritten),
             command,
@@ -70,18 +65,14 @@ extension ScriptRunner: ScriptHost {
         )
         work.isOutOfMemory = run.isOutOfMemory
         if case .refuse(let refusal) = executor.admission.verdictBeforeLocking(on: work) { return refusal.text }
+        if let tentative = executor.frame.tentative {
+            guard !takeTentatively(command, arguments, tentative) else { return nil }
+            abandon()
+            return Self.undoneText
+        }
         if let error = take(command, arguments, run) { return error }
         if case .refuse(let refusal) = executor.admission.verdict(on: work) { return refusal.text }
         return nil
-    }
-
-    private func isAllowed(_ command: Command) -> Bool {
-        if command.traits.contains(.migratesKeys) { return false }
-        // Since Redis 7.2, commands that could wait are allowed, and reply at once.
-        if executor.followsRedis70, command.traits.contains(.notInScriptsOfRedis70) { return false }
-        guard command.flags.contains(.noscript) else { return true }
-        return executor.core.scripts.allowsDebugging && session.mayDebug
-            && command.traits.contains(.forDebuggingScripts)
     }
 
     /// Makes the script unkillable at its first write. Returns an error if the script was killed already.
@@ -93,6 +84,25 @@ extension ScriptRunner: ScriptHost {
     }
 
     // MARK: Keys in a cluster
+
+    /// Returns false if the script must be undone, because it cannot have the keys of the command here and now.
+    private func takeTentatively(_ command: Command, _ arguments: Arguments, _ tentative: TentativeRun) -> Bool {
+        guard lockMore(for: command, arguments) == nil, !executor.admission.areKeysInUse(command, arguments) else {
+            return false
+        }
+        guard let map = executor.slotMap else {
+            // With all partitions, nothing can stop a concurrent script any more.
+            if executor.call.hold.set == executor.core.partitions.all { tentative.commit() }
+            return true
+        }
+        var areHere = !command.usesWholeKeyspace(arguments)
+        command.forEachKey(in: arguments) { position in
+            let slot = hashSlot(of: arguments[position])
+            areHere = areHere && map.servesHere(slot)
+            if run?.slot == nil { run?.slot = slot }
+        }
+        return areHere
+    }
 
     /// Makes sure that this node serves the keys of the command, and that their partitions are locked. Returns an error
     /// otherwise.

@@ -16,6 +16,7 @@ final class ScriptRunner {
         let flags: ScriptFlags?
         /// The command that has started the script. The command table keeps it alive.
         @safe unowned(unsafe) let command: Command
+        @safe unowned(unsafe) let environment: ScriptEnvironment
         let arguments: Arguments
         /// The database of the declared keys.
         let database: Int
@@ -41,8 +42,7 @@ final class ScriptRunner {
     private(set) var slow: SlowScript?
     /// Holds the client's replies while a script runs, because the script's commands write to the executor's buffer.
     private let clientReply = ReplyBuffer(capacity: 1024)
-    private var scripts: CompiledPrograms?
-    private var functions: CompiledPrograms?
+    private var environments = LuaEnvironments()
     /// The value of the processor's counter at which `pollScript` must act.
     private var deadline = UInt64.max
     /// The value of that counter from which on the script is slow.
@@ -54,8 +54,6 @@ final class ScriptRunner {
 
     /// The time limit of FUNCTION LOAD, as in Redis.
     private static let newLibraryMilliseconds: Int64 = 500
-    /// The time limit for a library that was accepted before. It is long, so that loading succeeds on a busy machine.
-    private static let knownLibraryMilliseconds: Int64 = 10_000
     /// The worker serves other clients this often while a script is slow.
     private static let turnMilliseconds: Int64 = 1
     /// From this time on a script is long: INFO and METRICS are answered, although other commands still wait.
@@ -76,24 +74,14 @@ final class ScriptRunner {
     // MARK: Compiling
 
     private func programs(_ kind: ScriptEnvironment.Kind) -> CompiledPrograms {
-        if let present = kind == .scripts ? scripts : functions, !present.environment.isExhausted,
-            present.environment.version == executor.settings.redisVersion
-        {
-            present.environment.byteLimit = executor.settings.scriptByteLimit
-            return present
-        }
-        let environment = ScriptEnvironment(kind, host: self, version: executor.settings.redisVersion)
-        environment.byteLimit = executor.settings.scriptByteLimit
-        let programs = CompiledPrograms(environment, registry: executor.core.scripts)
-        if kind == .scripts { scripts = programs } else { functions = programs }
-        return programs
+        environments.programs(kind, host: self, executor)
     }
 
     /// Compiles a script at its first use on this worker.
     func compile(_ script: Script) throws(ScriptError) -> (environment: ScriptEnvironment, code: LuaReference) {
         let programs = programs(script.program.kind)
         if let code = programs.code(of: script) { return (programs.environment, code) }
-        deadline = ticks(inMilliseconds: Self.knownLibraryMilliseconds)
+        deadline = ticks(inMilliseconds: LuaEnvironments.knownLibraryMilliseconds)
         let code = try programs.compile(script.program)
         return (programs.environment, code[script.index])
     }
@@ -101,21 +89,16 @@ final class ScriptRunner {
     /// - Parameter isKnown: whether the source comes from a file or from the primary.
     func loadLibrary(_ source: Bytes, isKnown: Bool) throws(ScriptError) -> Program {
         let programs = programs(.functions)
-        deadline = ticks(inMilliseconds: isKnown ? Self.knownLibraryMilliseconds : Self.newLibraryMilliseconds)
+        deadline = ticks(
+            inMilliseconds: isKnown ? LuaEnvironments.knownLibraryMilliseconds : Self.newLibraryMilliseconds
+        )
         return try programs.loadLibrary(source)
     }
 
-    /// Frees the code of removed programs, and environments without programs. No script may be running.
-    func sweep() {
-        scripts?.sweepIfOutdated()
-        functions?.sweepIfOutdated()
-        if scripts?.isEmpty == true { scripts = nil }
-        if functions?.isEmpty == true { functions = nil }
-    }
+    /// No script may be running.
+    func sweep() { environments.sweep() }
 
-    var usedBytes: (scripts: Int, functions: Int) {
-        (scripts?.environment.usedBytes ?? 0, functions?.environment.usedBytes ?? 0)
-    }
+    var usedBytes: (scripts: Int, functions: Int) { environments.usedBytes }
 
     // MARK: Running
 
@@ -125,14 +108,19 @@ final class ScriptRunner {
         let (command, arguments) = (call.command, call.arguments)
         let (environment, code) = try compile(script)
         if script.isNew { executor.core.scripts.add(script.program, isEvictable: true) }
-        try admit(script, for: command)
+        try script.checkFlags(
+            for: command,
+            isInCluster: executor.isClusterEnabled,
+            isStale: executor.obstacles.contains(.stale)
+        )
         self.script = script
         run = Run(
             flags: script.flags,
             command: command,
+            environment: environment,
             arguments: arguments,
             database: call.database,
-            isReadOnly: command.flags.contains(.readonly) || script.flags?.contains(.noWrites) == true,
+            isReadOnly: script.isReadOnly(under: command),
             isOutOfMemory: script.flags == nil
                 && executor.frame.limits?.isOutOfMemory ?? executor.isOutOfMemory,
             slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
@@ -149,7 +137,9 @@ final class ScriptRunner {
         (run, self.script, slow) = (nil, nil, nil)
         if declaredSlots != nil { declaredSlots = nil }
         if declaredKeys != nil { declaredKeys = nil }
-        if isCounted {
+        if executor.frame.tentative?.isAbandoned == true {
+            executor.reply.hasNewError = false
+        } else if isCounted {
             executor.meter.countFailure(of: command.index)
             executor.reply.hasNewError = false
         }
@@ -157,16 +147,13 @@ final class ScriptRunner {
         if call.isObserved { call.mustHandleWaits = true }
     }
 
-    private func admit(_ script: Script, for command: Command) throws(ScriptError) {
-        if script.flags?.contains(.noCluster) == true, executor.isClusterEnabled {
-            throw ScriptError("Can not run script on cluster, 'no-cluster' flag is set.")
-        }
-        if executor.obstacles.contains(.stale), script.flags?.contains(.allowStale) != true {
-            throw ScriptError(text: CommandRefusal.stale.text)
-        }
-        if script.flags?.contains(.noWrites) == false, command.flags.contains(.readonly) {
-            throw ScriptError("Can not execute a script with write flag using *_ro command.")
-        }
+    /// No client sees this error.
+    static let undoneText = "The script was undone"
+
+    /// Ends the script, so that its `TentativeRun` is undone.
+    func abandon() {
+        executor.frame.tentative?.isAbandoned = true
+        run?.environment.abort(Self.undoneText)
     }
 
     // MARK: Slow scripts
@@ -216,11 +203,7 @@ final class ScriptRunner {
             partitions: executor.call.hold.set,
             isKillable: !run.hasWritten && !executor.isReplaying
         )
-        let milliseconds = executor.host.steadyMilliseconds - slow.startTime
-        executor.report(
-            "Slow script detected: still in execution after \(milliseconds) milliseconds. You can try killing the script "
-                + "using the \(slow.killCommand) command. Script name is: \(script.name)."
-        )
+        executor.report(slow.logLine(at: executor.host.steadyMilliseconds))
         executor.core.conditions.change { $0.slowScripts.append(slow) }
         return slow
     }
@@ -235,6 +218,7 @@ extension Executor {
     /// The result of TIME, in Unix microseconds. Since Redis 7.2, it does not change within a script.
     public func timeForClient() -> Int64 {
         guard isInScript, !followsRedis70 else { return host.unixMicroseconds }
+        if let context = frame.context { return context.time }
         let time = scriptRunner.run?.time ?? host.unixMicroseconds
         scriptRunner.run?.time = time
         return time

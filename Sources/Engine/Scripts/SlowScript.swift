@@ -36,6 +36,11 @@ final class SlowScript: Sendable {
     var refusal: CommandRefusal { CommandRefusal(.slowScript, busyText) }
     var isKilled: Bool { state.load(ordering: .relaxed) == .killed }
 
+    func logLine(at now: Int64) -> String {
+        "Slow script detected: still in execution after \(now - startTime) milliseconds. You can try killing the script "
+            + "using the \(killCommand) command. Script name is: \(script.name)."
+    }
+
     /// Returns false if the script was killed.
     func beginWriting() -> Bool { leaveReading(for: .writing) }
 
@@ -52,9 +57,17 @@ extension ConditionView {
     /// The error for commands that cannot run beside a slow script; nil if there is no such script.
     var busyText: String? { slowScripts.first?.busyText }
 
+}
+
+extension Call {
+    var slowScripts: [SlowScript] { executor.adopted.slowScripts + scripts.slowAcrossShards.withLock { $0 } }
+
     /// Kills the slow scripts or functions that can be killed. Throws if there is none.
     func killSlowScripts(_ kind: ScriptEnvironment.Kind) throws(ScriptError) {
-        guard let busyText else { throw ScriptError(text: "NOTBUSY No scripts in execution right now.") }
+        let slowScripts = slowScripts
+        guard let busyText = slowScripts.first?.busyText else {
+            throw ScriptError(text: "NOTBUSY No scripts in execution right now.")
+        }
         let results = slowScripts.filter { $0.kind == kind }.map { $0.kill() }
         guard !results.isEmpty else { throw ScriptError(text: busyText) }
         guard results.contains(true) else {

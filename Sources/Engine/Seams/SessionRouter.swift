@@ -48,6 +48,8 @@ package protocol SessionRouter: AnyObject {
     func place(_ command: Command, _ arguments: Arguments) -> CommandPlacement
     /// Returns true if the router takes a refused command elsewhere, so that it gets no error.
     func retries(_ command: Command, after refusal: CommandRefusal) -> Bool
+    /// A script of the last request was undone, and the request must run as a transaction across shards.
+    func scriptNeedsOtherShards()
     /// Whether neither rights nor `rename-command` may stop the command.
     func exempts(_ command: Command) -> Bool
     func handle(unknown request: Arguments) -> RequestHandling
@@ -68,6 +70,7 @@ extension SessionRouter {
     package func handle(unknown request: Arguments) -> RequestHandling { .unknown }
     package func beginWait(_ request: WaitRequest) -> WaitSignal? { nil }
     package func relays(_ message: Bytes, to channel: Bytes) -> Bool { false }
+    package func scriptNeedsOtherShards() {}
     package func watchesDidEnd() {}
     package func sessionDidEnd() {}
 }

@@ -70,6 +70,7 @@ extension ShardAccess {
         assert(executor.isInTransaction)
         let mark = reply.mark
         executor.call.database = change.database
+        executor.frame.tentative?.protectKeys(of: change.command, change.words.arguments)
         executor.frame.beginChange(isQuiet: isQuiet)
         executor.apply(change.command, change.words.arguments, .none)
         executor.frame.endChange()
@@ -101,7 +102,7 @@ extension ShardAccess {
 
     package func endOverlay() {
         executor.frame.overlay = nil
-        if executor.recorder == nil { executor.call.effects = nil }
+        if executor.recorder == nil, executor.frame.tentative == nil { executor.call.effects = nil }
     }
 
     /// Adds a record for `KeyGuard.replay` to the changes. It travels in a PING, which Redis and Valkey ignore.

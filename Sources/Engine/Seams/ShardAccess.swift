@@ -125,11 +125,16 @@ package struct ShardAccess {
         name.bytes.withBytes { body(partitions.key($0)) }
     }
 
-    /// Returns nil if the key does not exist. The look-up does not count as a use.
-    package func withEntry<Result>(_ name: KeyName, _ body: (Entry, Keyspace) -> Result) -> Result? {
+    /// Returns nil if the key does not exist.
+    ///
+    /// - Parameter isUse: whether the look-up counts for eviction and OBJECT IDLETIME.
+    package func withEntry<Result>(_ name: KeyName, isUse: Bool = false, _ body: (Entry, Keyspace) -> Result) -> Result?
+    {
         withKey(name) { key in
             let keyspace = executor.call.keyspace(of: key)
-            return keyspace.lookUp(key, in: name.database, touching: false).map { body($0, keyspace) }
+            return keyspace.lookUp(key, in: name.database, touching: isUse && executor.call.notesAccess).map {
+                body($0, keyspace)
+            }
         }
     }
 

@@ -15,7 +15,7 @@ public final class Transaction {
     /// The flags of all queued commands together.
     public private(set) var flags: CommandFlags = []
     /// The partitions that the queued commands need.
-    private(set) var partitions = PartitionSet.none
+    fileprivate(set) var partitions = PartitionSet.none
     /// The estimated memory that the queued commands use, in bytes.
     public private(set) var byteCount = 0
     /// The memory of a queued command besides its arguments.
@@ -24,6 +24,8 @@ public final class Transaction {
     public internal(set) var isAborted = false
     /// The database of the last valid SELECT in the queue. It is only recorded for users with limited rights.
     var selectedDatabase: Int?
+
+    package var canBeUndone: Bool { queued.allSatisfy(\.command.canBeUndone) }
 
     func append(_ command: Command, _ arguments: Arguments, _ flags: CommandFlags, _ partitions: PartitionSet) {
         let owned = OwnedArguments(copying: arguments)
@@ -35,6 +37,19 @@ public final class Transaction {
 }
 
 extension Session {
+    /// Ends the MULTI, but not the watches.
+    func endQueue() {
+        transaction = nil
+        obstacles.remove(.transaction)
+    }
+
+    /// Lets EXEC run again after it was undone.
+    func queueAgain(_ transaction: Transaction, needing partitions: PartitionSet) {
+        transaction.partitions = partitions
+        self.transaction = transaction
+        obstacles.insert(.transaction)
+    }
+
     /// The flags of `command`. For EXEC, these are the flags of all queued commands together. The header of a script
     /// can change the flags.
     func flags(of command: Command) -> CommandFlags {

@@ -117,7 +117,7 @@ extension Executor {
     @inline(never)
     func preserveKeys(of command: Command, _ arguments: Arguments) {
         guard !command.runsTransaction else { return }
-        forEachChangedKey(of: command, arguments) { preserve($0, in: $1) }
+        forEachChangedKey(of: command, arguments) { preserveForSnapshot($0, in: $1) }
     }
 
     private func forEachChangedKey(of command: Command, _ arguments: Arguments, _ body: (Key, _ database: Int) -> Void)
@@ -153,13 +153,18 @@ extension Executor {
     /// In milliseconds.
     private static let longestDelay: Int64 = 20
 
-    /// Copies a key that is about to change. Its partition must be locked.
+    /// Must be called before a key changes that the running command does not name. Its partition must be locked.
     public func preserve(_ key: Key, in database: Int) {
+        preserveForSnapshot(key, in: database)
+        frame.tentative?.protect(key, in: database)
+    }
+
+    func preserveForSnapshot(_ key: Key, in database: Int) {
         if let snapshot { call.keyspace(of: key).preserve(key, in: database, for: snapshot) }
     }
 }
 
 extension Command {
     /// True for writes, and for PFCOUNT, which stores its result in the value.
-    fileprivate var mayChangeKeys: Bool { flags.contains(.write) || flags.isSuperset(of: [.readonly, .mayReplicate]) }
+    var mayChangeKeys: Bool { flags.contains(.write) || flags.isSuperset(of: [.readonly, .mayReplicate]) }
 }

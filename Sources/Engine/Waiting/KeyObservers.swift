@@ -77,6 +77,9 @@ final class KeyObservers: @unchecked Sendable {
 
     /// Reacts to a removal that no command has asked for.
     private func didRemove(_ key: Key, database: Int, _ event: KeyEvent, _ core: Core) {
+        if areNeeded || isRecorded, let tentative = executor?.frame.tentative {
+            return tentative.bypass { didRemove(key, database: database, event, core) }
+        }
         core.trackRemoval(key.bytes, self)
         mayServe(key, database: database)
         publish(event, of: key, database: database)

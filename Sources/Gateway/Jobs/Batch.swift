@@ -52,6 +52,8 @@ final class Batch: GatewayJob {
     private var openSlot: Int?
     /// Whether the last redirect has shown that the keys of a command are on both ends of such a move.
     private var isSplitByMove = false
+    /// Whether the last redirect has shown that a script needs other shards.
+    private var isUndone = false
     private var progressTime: Int64 = 0
     /// All parts before this one were sent.
     private var nextPart = 0
@@ -90,6 +92,7 @@ final class Batch: GatewayJob {
             openSlot = nil
             spansShards = false
             isSplitByMove = false
+            isUndone = false
             crossShardReplies = []
         }
         if !inFlight.isEmpty { inFlight = InFlight() }
@@ -132,12 +135,12 @@ final class Batch: GatewayJob {
         assert(inFlight.isEmpty, "after a failure, one part is sent at a time")
         while let index = plan.parts[nextPart...].firstIndex(where: \.isUnsent) {
             nextPart = index
-            guard requiredStream == nil else { return giveUp(nil) }
+            guard requiredStream == nil || isUndone else { return giveUp(nil) }
             let (topology, part) = (client.gateway.topology, plan.parts[index])
             if part.keys.count > 1, plan.operations[part.operation].isSplittable {
                 plan.splitAgain(index, topology.map, isolating: openSlot.take())
                 isSplitByMove = false
-            } else if crossShardJob != nil || exchange(&isSplitByMove, with: false)
+            } else if crossShardJob != nil || exchange(&isUndone, with: false) || exchange(&isSplitByMove, with: false)
                 || !topology.areOnOneShard(plan.slots(of: part))
             {
                 guard runAcrossShards(client) else { return }
@@ -270,6 +273,7 @@ final class Batch: GatewayJob {
             retries?.note(redirect, followsHint: plan.hasOneSlot(part), gateway)
             if redirect.kind == .ask || redirect.kind == .splitSlot { openSlot = redirect.slot }
             isSplitByMove = redirect.kind == .splitSlot || redirect.kind == .ask && !plan.hasOneSlot(part)
+            isUndone = redirect.kind == .otherShards
         }
         while lanes[lane].first >= 0 { takeBackFirst(of: lane) }
         guard redirect.kind == .missingScript else { return }

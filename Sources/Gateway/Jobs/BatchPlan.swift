@@ -60,9 +60,7 @@ struct BatchPlan {
 
     func bytes(of part: Part) -> Bytes { requests.unsent[part.request] }
     func slots(of part: Part) -> some Collection<Int> { keys[part.keys].lazy.map(\.slot) }
-    func mayPublish(_ part: Part) -> Bool {
-        part.writes && operations[part.operation].command.flags.contains(.runsScript)
-    }
+    func runsScript(_ part: Part) -> Bool { operations[part.operation].command.flags.contains(.runsScript) }
     func hasOneSlot(_ part: Part) -> Bool { part.keys.isEmpty || slots(of: part).allSatisfy { $0 == part.slot } }
 
     mutating func removeAll() {

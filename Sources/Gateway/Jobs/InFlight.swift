@@ -9,8 +9,8 @@ struct InFlight {
     /// A bit for the slot of each read. Slots share bits, which can only make a write wait needlessly.
     private var readSlots = SIMD16<UInt64>.zero
     private var hasReads = false
-    /// The lane of the scripts. They may publish, so they keep their order even with `per-key`.
-    private var scriptLane: Int?
+    /// A script may use any key, so it keeps its place even with `per-key`.
+    private var hasScript = false
 
     var isEmpty: Bool { count == 0 }
 
@@ -18,7 +18,7 @@ struct InFlight {
     func admits(_ part: BatchPlan.Part, _ plan: BatchPlan, lane: Int, isStrict: Bool) -> Bool {
         guard count > 0 else { return true }
         if isStrict, commonOperation != part.operation, commonLane != lane || part.isPiece { return false }
-        if scriptLane ?? lane != lane, plan.mayPublish(part) { return false }
+        if !isStrict, commonLane != lane, hasScript || plan.runsScript(part) { return false }
         guard part.writes, hasReads else { return true }
         return !isRead(part.slot) && (part.keys.count <= 1 || !plan.slots(of: part).contains(where: isRead))
     }
@@ -26,7 +26,7 @@ struct InFlight {
     @inline(__always)
     mutating func add(_ part: BatchPlan.Part, _ plan: BatchPlan, lane: Int) {
         if count == 0 {
-            scriptLane = nil
+            hasScript = false
             commonLane = lane
             commonOperation = part.operation
             if exchange(&hasReads, with: false) { readSlots = .zero }
@@ -34,7 +34,7 @@ struct InFlight {
         if commonLane != lane { commonLane = nil }
         if commonOperation != part.operation { commonOperation = nil }
         count += 1
-        if plan.mayPublish(part) { scriptLane = lane }
+        if plan.runsScript(part) { hasScript = true }
         guard !part.writes else { return }
         noteRead(part.slot)
         for index in part.keys { noteRead(plan.keys[index].slot) }

@@ -66,7 +66,9 @@ final class TransactionJob: GatewayJob {
     private var selections: [(index: Int, database: Int)] = []
 
     /// Ends the client's transaction, and returns the job that answers its EXEC.
-    static func make(_ client: Forwarder) -> any GatewayJob {
+    ///
+    /// - Parameter isUndone: whether a script of it has needed another shard than this node's.
+    static func make(_ client: Forwarder, isUndone: Bool = false) -> any GatewayJob {
         let (session, gateway) = (client.session, client.gateway)
         guard let transaction = session.transaction else { return FixedReply(error: "ERR EXEC without MULTI") }
         gateway.executor.endTransaction(session)
@@ -81,14 +83,19 @@ final class TransactionJob: GatewayJob {
             command.forEachKey(in: arguments) { slots.insert(hashSlot(of: arguments[$0])) }
         }
         let needsAll = gateway.topology.shards.count > 1 && transaction.queued.contains(where: \.command.needsAllShards)
-        guard !needsAll, gateway.topology.areOnOneShard(slots) else { return makeAcrossShards(transaction, client) }
+        let findsKeys =
+            isUndone || ShardAccess(gateway.executor).expectsOtherShards(transaction, under: gateway.topology.map)
+        guard !needsAll, !findsKeys, gateway.topology.areOnOneShard(slots) else {
+            return makeAcrossShards(transaction, client)
+        }
         return TransactionJob(transaction, slots: slots.isEmpty ? [gateway.topology.homeSlot] : slots.sorted(), client)
     }
 
     private static func makeAcrossShards(_ transaction: Transaction, _ client: Forwarder) -> any GatewayJob {
-        // A cursor belongs to one shard, and the others would wait for a thread in the middle of the transaction.
+        // Only tentative calls can follow a cursor. The others would wait for a thread in the middle of the transaction.
         let obstacle = transaction.queued.lazy.map(\.command).first { command in
-            command.routing == .cursor || command.traits.contains(.migratesKeys)
+            command.routing == .cursor && !client.gateway.topology.map.knowsTentativeCalls
+                || command.traits.contains(.migratesKeys)
                 || command.needsAllShards && command.flags.isDisjoint(with: [.write, .readonly])
         }
         return obstacle.map { refusal(of: $0, "The gateway cannot run", "in a transaction on several shards") }

@@ -25,6 +25,8 @@ struct Redirect: Equatable {
         case refused
         /// The node lacks the script of EVALSHA. `text` is the error.
         case missingScript
+        /// A script was undone, and must run across shards. The watches stay. It needs `Capabilities.tentativeCalls`.
+        case otherShards
     }
 
     let kind: Kind

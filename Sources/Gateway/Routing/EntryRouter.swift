@@ -9,6 +9,8 @@ internal import ApusProtocol
 final class EntryRouter: SessionRouter {
     /// Whether remote sessions watch keys for the client.
     private(set) var watchesElsewhere = false
+    /// Whether the executor has undone the next request.
+    private var isUndone = false
 
     @safe private unowned(unsafe) let session: Session
     private let shard: ShardAccess
@@ -27,6 +29,7 @@ final class EntryRouter: SessionRouter {
             // It can also send a transaction again whose script has met a refusal.
             let mayBeRefused = command.flags.contains(.runsScript) && shard.refusalOfWrites(for: session) != nil
             return !shard.hasWriteQuorum && !mayBeRefused && shard.servesKeys(of: command, arguments)
+                && !shard.expectsOtherShards(command, arguments, under: shard.slotMap)
         }
         switch command.routing {
         case .local: return true
@@ -35,6 +38,7 @@ final class EntryRouter: SessionRouter {
         case .transaction:
             guard let transaction = session.transaction else { return true }
             return !watchesElsewhere && !transaction.isAborted
+                && !shard.expectsOtherShards(transaction, under: shard.slotMap)
                 && transaction.queued.allSatisfy { queued in
                     let (command, routing) = (queued.command, queued.command.routing)
                     return routing.isByKeys
@@ -50,6 +54,9 @@ final class EntryRouter: SessionRouter {
     func retries(_ command: Command, after refusal: CommandRefusal) -> Bool {
         refusal.willPass && command.routing.needsOwner
     }
+
+    func scriptNeedsOtherShards() { isUndone = true }
+    func takeUndone() -> Bool { exchange(&isUndone, with: false) }
 
     func noteRemoteWatch() { watchesElsewhere = true }
     func watchesDidEnd() { watchesElsewhere = false }

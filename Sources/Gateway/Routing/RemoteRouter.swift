@@ -41,6 +41,11 @@ final class RemoteRouter: SessionRouter {
         return answer(command, with: redirect) == .elsewhere
     }
 
+    func scriptNeedsOtherShards() {
+        shard.endQueue(of: session)
+        RemoteNotice.redirect(Redirect(.otherShards)).encoded.withBytes(shard.reply.append)
+    }
+
     /// Without MULTI or EXEC, the commands between them would run one by one, or never.
     func exempts(_ command: Command) -> Bool { command === TransactionCommands.multi || command.runsTransaction }
 

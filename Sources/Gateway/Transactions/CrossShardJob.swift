@@ -9,12 +9,18 @@ internal import ApusProtocol
 internal import ApusTransactions
 
 final class CrossShardJob: GatewayJob {
-    private let coordinator: TransactionCoordinator
+    private enum Coordinator {
+        case declaredKeys(TransactionCoordinator)
+        case scripts(ScriptCoordinator)
+    }
+
+    private let request: TransactionRequest
+    private var coordinator: Coordinator
     private let transport: StreamTransport
     /// The number of queued commands; nil for a single command.
     private let queuedCount: Int?
 
-    /// - Parameter isApart: whether another job uses the client's streams meanwhile.
+    /// - Parameter hasOwnStreams: whether another job uses the client's streams meanwhile.
     convenience init(_ command: Command, _ words: OwnedArguments, _ client: Forwarder, hasOwnStreams: Bool = false) {
         self.init(
             [(command, words)],
@@ -41,21 +47,46 @@ final class CrossShardJob: GatewayJob {
         _ client: Forwarder
     ) {
         let gateway = client.gateway
-        let request = TransactionRequest(
+        request = TransactionRequest(
             commands,
             in: client.session.database,
             of: gateway.executor.databaseCount(for: client.session)
         )
         self.queuedCount = queuedCount
         self.transport = transport
-        coordinator = TransactionCoordinator(request, gateway.coordination, at: gateway.now)
-        for (command, words) in commands { transport.scripts += gateway.scripts(for: command, words.arguments) }
+        let shard = ShardAccess(gateway.executor)
+        var seen: Set<[UInt8]> = []
+        for (command, words) in commands where command.group == .scripting {
+            let arguments = words.arguments
+            if command.flags.contains(.runsScript), commands.count > 1, !seen.insert(arguments[1].array).inserted {
+                continue
+            }
+            // EVALSHA may follow on another entry node, which asks the shard of the first key.
+            if case .script(.source) = command.scope, shard.source(for: command, arguments) == nil {
+                transport.newScripts.append(arguments[1].array)
+            }
+            transport.scripts += gateway.scripts(for: command, arguments)
+        }
+        coordinator =
+            request.hasUndeclaredKeys
+            ? .scripts(ScriptCoordinator(request, for: client.session, shard, gateway.coordination))
+            : .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         let (gateway, mark) = (client.gateway, reply.mark)
         if let queuedCount { reply.array(queuedCount) }
-        let outcome = coordinator.advance(transport, reply)
+        // With an older member, a script runs on one shard, with copies of its declared keys.
+        if case .scripts(let scripts) = coordinator, scripts.isBetweenAttempts,
+            !gateway.topology.map.knowsTentativeCalls
+        {
+            coordinator = .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
+        }
+        let outcome =
+            switch coordinator {
+            case .declaredKeys(let coordinator): coordinator.advance(transport, reply)
+            case .scripts(let coordinator): coordinator.advance(transport, reply)
+            }
         if case .done(let database, let nodes) = outcome {
             nodes.forEach(client.noteWrite)
             select(database, client)
@@ -79,9 +110,17 @@ final class CrossShardJob: GatewayJob {
         return true
     }
 
-    var isPreparing: Bool { coordinator.isPreparing }
+    var isPreparing: Bool {
+        switch coordinator {
+        case .declaredKeys(let coordinator): coordinator.isPreparing
+        case .scripts(let coordinator): coordinator.isPreparing
+        }
+    }
 
-    func end(_ client: Forwarder) { transport.end() }
+    func end(_ client: Forwarder) {
+        if case .scripts(let coordinator) = coordinator { coordinator.cancel() }
+        transport.end()
+    }
 
     private func select(_ database: Int, _ client: Forwarder) {
         if client.session.database != database { client.session.database = database }
@@ -94,7 +133,9 @@ extension Gateway {
         guard topology.shards.count > 1, !command.keyRange.isSingle else { return false }
         switch command.routing {
         case .shards: return command.flags.contains(.write)
-        case .together: if command.flags.contains(.blocking) { return false }
+        case .together:
+            if command.flags.contains(.blocking) { return false }
+            if ShardAccess(executor).expectsOtherShards(command, arguments, under: topology.map) { return true }
         case .split, .allReady: if splits(command, arguments) { return false }
         default: return false
         }

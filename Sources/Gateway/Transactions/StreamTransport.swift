@@ -9,12 +9,15 @@ internal import ApusTransactions
 final class StreamTransport: TransactionTransport {
     /// The sources that the home may lack for EVALSHA.
     var scripts: [[UInt8]] = []
+    /// The sources that the entry node has seen for the first time. Each node of the transaction gets them.
+    var newScripts: [[UInt8]] = []
     @safe private unowned(unsafe) let client: Forwarder
     /// Whether it opens streams of its own, because those of the client are in use.
     private let hasOwnStreams: Bool
     private let isWatching: Bool
     private let start: Int64
     private var streams: [LinkStream] = []
+    private var nodesWithNewScripts: [NodeID] = []
 
     /// - Parameter isWatching: whether the client's watches count.
     init(for client: Forwarder, hasOwnStreams: Bool, isWatching: Bool = false) {
@@ -58,6 +61,10 @@ final class StreamTransport: TransactionTransport {
             stream.owesWork = true
         }
         if case .decide = step { for source in scripts { stream.send(.script, source) } }
+        if !newScripts.isEmpty, case .tentative = step, step.isAnswered, !nodesWithNewScripts.contains(node) {
+            nodesWithNewScripts.append(node)
+            for source in newScripts { stream.send(.script, source) }
+        }
         stream.queue(step.write)
         stream.flush()
     }

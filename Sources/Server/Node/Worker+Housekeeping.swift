@@ -10,6 +10,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
+internal import ApusTransactions
 internal import Synchronization
 
 /// The state of a worker's housekeeping.
@@ -234,7 +235,9 @@ extension Worker {
     private var queuedByteCount: Int {
         let disk = core.snapshotByteCount + node.storage.appendOnlyFile.unwrittenByteCount
         let gateway = node.workers.reduce(0) { $0 + $1.gatewayByteCount.load(ordering: .relaxed) }
-        return core.inboxes.reduce(busByteCount + disk + gateway) { $0 + $1.byteCount }
+        return core.inboxes.reduce(busByteCount + disk + gateway + core.transactions.tentativeByteCount) {
+            $0 + $1.byteCount
+        }
     }
 
     // MARK: Defragmentation

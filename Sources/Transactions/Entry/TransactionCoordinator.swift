@@ -19,27 +19,19 @@ public final class TransactionCoordinator {
 
     /// A read locks its keys after so many conflicts.
     private static let optimisticLimit = 2
-    private static let firstTimeoutMilliseconds = 1000
-    private static let longestPause: Int64 = 50
-    /// Steps and conflicts may take so long, even if the timeout for a primary is shorter.
-    private static let leastMilliseconds: Int64 = 1000
 
     private let request: TransactionRequest
     private let context: CoordinatorContext
     private let flags: CommandFlags
     private var writes: Bool
     private var readTrial: ReadTrial
-    private var start: Int64
+    private var backoff: Backoff
     private var phase = Phase.pausing(until: .min)
     private var attempt: Attempt?
     private var committing: CommitPhase?
     private var homeReplies: [UInt8] = []
-    /// The outcome if the time ends before the next answer.
-    private var lastFailure: TransactionOutcome?
     private var hints = RetryHints()
     private var conflictCount = 0
-    private var pauseCount = 0
-    private var timeoutMilliseconds = TransactionCoordinator.firstTimeoutMilliseconds
 
     public init(_ request: TransactionRequest, _ context: CoordinatorContext, at now: Int64) {
         self.request = request
@@ -47,7 +39,7 @@ public final class TransactionCoordinator {
         flags = request.flags
         writes = request.writes
         readTrial = writes && flags.isDisjoint(with: [.write, .admin]) ? .possible : .impossible
-        start = now
+        backoff = Backoff(context, at: now)
     }
 
     /// Whether no home has been asked to decide the present attempt.
@@ -59,7 +51,7 @@ public final class TransactionCoordinator {
         }
     }
 
-    private var deadline: Int64 { start + max(context.timeoutMilliseconds, Self.leastMilliseconds) }
+    private var deadline: Int64 { backoff.deadline }
 
     /// Goes on as far as possible. Returns nil if it must be called again, after an answer or at the transport's time.
     public func advance(_ transport: some TransactionTransport, _ output: ReplyBuffer) -> TransactionOutcome? {
@@ -125,7 +117,7 @@ public final class TransactionCoordinator {
         return Attempt.Strategy(
             mode: writes ? .durable : isOptimistic ? .optimistic : .volatile,
             isOrdered: !isOptimistic && conflictCount > 0,
-            timeoutMilliseconds: timeoutMilliseconds,
+            timeoutMilliseconds: backoff.stepTimeoutMilliseconds,
             options: options
         )
     }
@@ -153,7 +145,7 @@ public final class TransactionCoordinator {
             committing = CommitPhase(decision, voters: attempt?.participants)
             homeReplies = replies
             phase = .committing
-            if writes { start = transport.now }
+            if writes { backoff.start = transport.now }
         case .aborted(let answer, let part):
             if let node = attempt?.layout.parts[part].node {
                 retry(after: answer, of: node, isOfHome: part == 0, transport)
@@ -171,7 +163,7 @@ public final class TransactionCoordinator {
         }
         disconnect()
         phase = .ended(
-            lastFailure ?? .timeout(reason: "a shard is paused, or another transaction has reserved its keys")
+            backoff.lastFailure ?? .timeout(reason: "a shard is paused, or another transaction has reserved its keys")
         )
         return true
     }
@@ -185,32 +177,28 @@ public final class TransactionCoordinator {
         context.retryCount += 1
         phase =
             transport.now < deadline
-            ? .pausing(until: .min) : .ended(lastFailure ?? .timeout(reason: "its keys are in use or moving"))
+            ? .pausing(until: .min) : .ended(backoff.lastFailure ?? .timeout(reason: "its keys are in use or moving"))
         guard !changeTrial(after: answer) else { return }
         switch answer {
         case .conflict: conflictCount += 1
         case .term(let term): context.terms[node] = term
         // A participant has timed out, or an observed key has changed.
         case .unknown:
-            timeoutMilliseconds = min(2 * timeoutMilliseconds, 1 << 20)
+            backoff.extendStepTimeout()
             conflictCount = conflictCount + 1
         case .departed(let keys, let target):
             for key in keys { hints.departures[key] = target }
             if transport.topology.map.index(of: target) == nil { pause(because: "its slot is moving", transport) }
         case .tooLarge where !isOfHome && !hints.homes.contains(node): hints.homes.append(node)
-        case .tooLarge:
-            let text = """
-                ERR The command needs more than \(context.copyByteLimit) bytes of values from other shards \
-                (gateway-copy-limit). Give its keys the same hash tag, or raise the limit
-                """
-            phase = .ended(.unsupported(text))
+        case .tooLarge: phase = .ended(context.copyLimitOutcome)
         case .brokenWatch: phase = .ended(.brokenWatch)
         case .refused(let error): phase = .ended(.refused(error))
         case .later(let reason, let isError):
             hints.departures = [:]
             if isOfHome { context.terms[node] = nil }
             pause(because: reason, isError: isError, transport)
-        case .vote, .decided, .done: pause(because: "a node has given an unexpected answer", transport)
+        case .vote, .decided, .done, .ran, .outOfMemory:
+            pause(because: "a node has given an unexpected answer", transport)
         }
     }
 
@@ -229,10 +217,7 @@ public final class TransactionCoordinator {
 
     private func pause(because reason: String, isError: Bool = false, _ transport: some TransactionTransport) {
         let failure: TransactionOutcome = isError ? .refused(reason) : .timeout(reason: reason)
-        guard transport.now - start < context.timeoutMilliseconds else { return phase = .ended(failure) }
-        lastFailure = deadline - transport.now < Self.leastMilliseconds / 2 ? failure : nil
-        phase = .pausing(until: transport.now + min(Self.longestPause, 1 << min(pauseCount, 6)))
-        pauseCount += 1
+        phase = backoff.pause(after: failure, at: transport.now).map { .pausing(until: $0) } ?? .ended(failure)
     }
 
     // MARK: After the decision

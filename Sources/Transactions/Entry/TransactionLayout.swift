@@ -45,6 +45,12 @@ struct TransactionLayout {
         }
     }
 
+    /// Returns the slot of a key that a node has.
+    func keySlot(of node: NodeID, _ map: SlotMap) -> Int? {
+        let index = map.index(of: node)
+        return placement.commands.lazy.flatMap(\.keys).first { $0.owner == index }?.slot
+    }
+
     private mutating func part(of node: NodeIndex, slot: Int, _ map: SlotMap) throws(LayoutError) -> Int {
         if let place = places[node] { return place }
         guard let id = map.member(node)?.id else { throw .unowned(slot: slot) }

@@ -22,7 +22,7 @@ public struct TransactionRequest {
     var flags: CommandFlags { commands.reduce([]) { $0.union($1.command.flags) } }
 }
 
-public enum TransactionOutcome {
+public enum TransactionOutcome: Sendable {
     /// The reply of each command was written.
     case done(database: Int, writtenNodes: [NodeID])
     // In the next five cases, nothing has changed.
@@ -55,6 +55,7 @@ public final class CoordinatorContext {
     /// The attempts after the first.
     public var retryCount = 0
     var terms: [NodeID: HomeTerm] = [:]
+    var scripts = ScriptPool()
     private let origin: UInt64
     private var attemptCount: UInt64 = 0
 
@@ -63,6 +64,19 @@ public final class CoordinatorContext {
 
     /// The slot map has changed, and with it probably the terms of all homes.
     public func forgetTerms() { terms = [:] }
+
+    /// Called about ten times per second.
+    public func tick() { scripts.tick() }
+
+    /// Steps and conflicts may take a second, even if the timeout for a primary is shorter.
+    var patienceMilliseconds: Int64 { max(timeoutMilliseconds, 1000) }
+
+    var copyLimitOutcome: TransactionOutcome {
+        .unsupported(
+            "ERR The command needs more than \(copyByteLimit) bytes of values from other shards (gateway-copy-limit). "
+                + "Give its keys the same hash tag, or raise the limit"
+        )
+    }
 
     func nextID() -> TransactionID {
         attemptCount += 1

@@ -58,6 +58,8 @@ public struct Intent: Sendable {
     public let time: Int64
     /// The client's version of RESP.
     public let version: UInt8
+    /// Set for a script across shards, which has no commands left to run.
+    fileprivate(set) var effects: CallEffects?
 
     public init(_ request: Step.Prepare, keys: [KeyName], time: Int64, version: UInt8) {
         id = request.id
@@ -68,6 +70,18 @@ public struct Intent: Sendable {
         coversShard = request.subtransaction.expectedSlots != nil
         self.time = time
         self.version = version
+    }
+
+    init(of attempt: OpenAttempt, as participant: ParticipantID, homeSlot: Int, time: Int64) {
+        id = attempt.id
+        self.participant = participant
+        self.homeSlot = homeSlot
+        commands = []
+        keys = attempt.keys
+        coversShard = attempt.coversShard
+        self.time = time
+        version = 2
+        effects = attempt.effects
     }
 }
 
@@ -105,13 +119,20 @@ extension Record: WireValue {
         case 1: self = .release(try reader.value())
         case 2: self = .decision(try reader.value())
         case 3: self = .forget(try reader.value())
+        case 4:
+            var intent: Intent = try reader.value()
+            intent.effects = try CallEffects(from: &reader)
+            self = .intent(intent)
         default: throw MalformedMessage()
         }
     }
 
     func write(to writer: inout WireWriter) {
         switch self {
-        case .intent(let intent): writer.variant(0, intent)
+        case .intent(let intent):
+            // Another tag makes an older version refuse the record, instead of dropping its effects.
+            writer.variant(intent.effects == nil ? 0 : 4, intent)
+            intent.effects?.write(to: &writer)
         case .release(let id): writer.variant(1, id)
         case .decision(let decision): writer.variant(2, decision)
         case .forget(let id): writer.variant(3, id)

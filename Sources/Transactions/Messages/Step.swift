@@ -12,9 +12,10 @@ public enum Step: Sendable {
     case commit(Commit)
     /// Asks whether an attempt was decided. If not, it never will be.
     case resolve(TransactionID, homeSlot: Int)
-    // A node may skip the last two, because `Recovery` repeats them.
+    // A node may skip the next two, because `Recovery` repeats them.
     case abort(TransactionID, isAnswered: Bool)
     case forget(TransactionID, isAnswered: Bool)
+    case tentative(TentativeStep)
 
     public struct Prepare: Sendable {
         public enum Mode: Int, Sendable {
@@ -105,6 +106,7 @@ public enum Step: Sendable {
     public var isAnswered: Bool {
         switch self {
         case .abort(_, let isAnswered), .forget(_, let isAnswered): isAnswered
+        case .tentative(let step): if case .renew = step.action { false } else { true }
         default: true
         }
     }
@@ -129,6 +131,7 @@ extension Step: WireValue {
         case 4: self = try .resolve(reader.value(), homeSlot: reader.slot())
         case 5: self = try .abort(reader.value(), isAnswered: reader.flag())
         case 6: self = try .forget(reader.value(), isAnswered: reader.flag())
+        case 7: self = .tentative(try reader.value())
         default: throw MalformedMessage()
         }
     }
@@ -148,6 +151,7 @@ extension Step: WireValue {
         case .forget(let id, let isAnswered):
             writer.variant(6, id)
             writer.flag(isAnswered)
+        case .tentative(let step): writer.variant(7, step)
         }
     }
 }

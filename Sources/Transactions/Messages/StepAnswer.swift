@@ -24,6 +24,9 @@ public enum StepAnswer: Sendable {
     case later(String, isError: Bool)
     /// The error for the client.
     case refused(String)
+    // Only a `TentativeStep` gets the last two.
+    case ran(CallResult)
+    case outOfMemory
 
     public struct Vote: Sendable {
         public var transfers: [KeyTransfer] = []
@@ -65,6 +68,8 @@ extension StepAnswer: WireValue {
             self = .departed(try reader.list(), to: target)
         case 9: self = try .later(reader.string().text, isError: reader.flag())
         case 10: self = .refused(try reader.string().text)
+        case 11: self = .ran(try reader.value())
+        case 12: self = .outOfMemory
         default: throw MalformedMessage()
         }
     }
@@ -89,6 +94,8 @@ extension StepAnswer: WireValue {
         case .refused(let error):
             writer.number(10)
             writer.text(error)
+        case .ran(let result): writer.variant(11, result)
+        case .outOfMemory: writer.number(12)
         }
     }
 }

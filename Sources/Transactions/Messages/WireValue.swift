@@ -23,6 +23,11 @@ extension WireWriter {
         for value in values { value.write(to: &self) }
     }
 
+    mutating func optionalString(_ bytes: [UInt8]?) {
+        flag(bytes != nil)
+        if let bytes { string(bytes) }
+    }
+
     mutating func optional(_ value: (some WireValue)?) {
         flag(value != nil)
         value?.write(to: &self)
@@ -41,6 +46,8 @@ extension WireReader {
     }
 
     mutating func optional<Value: WireValue>() throws(MalformedMessage) -> Value? { try flag() ? value() : nil }
+
+    mutating func optionalString() throws(MalformedMessage) -> Bytes? { try flag() ? string() : nil }
 
     mutating func choice<Choice: RawRepresentable<Int>>() throws(MalformedMessage) -> Choice {
         guard let choice = Choice(rawValue: try number()) else { throw MalformedMessage() }

@@ -52,6 +52,23 @@ struct LockQueue {
         return false
     }
 
+    /// Whether the holder of `own` may have further locks at once. It passes only waiters that wait for it anyway.
+    mutating func mayExtend(_ own: LockSet, by added: LockSet) -> Bool {
+        guard !own.isEverything else { return true }
+        if locked.overlaps(added) {
+            locked.remove(own)
+            defer { locked.add(own) }
+            if locked.overlaps(added) { return false }
+        }
+        guard awaited.overlaps(added) else { return true }
+        var (held, wanted) = (LockCounts(), LockCounts())
+        held.add(own)
+        wanted.add(added)
+        return !queue.contains { !held.overlaps($0.locks) && wanted.overlaps($0.locks) }
+    }
+
+    mutating func extend(by added: LockSet) { locked.extend(by: added) }
+
     /// Locks keys without asking, as a primary or a file has done before.
     mutating func lock(_ locks: LockSet) { locked.add(locks) }
 

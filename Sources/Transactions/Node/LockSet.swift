@@ -17,7 +17,12 @@ public struct LockSet: Equatable, Sendable {
     public init() {}
 
     init(of work: WorkUnit, _ shard: ShardAccess) {
-        work.forEachCommand { add($0, $1, shard) }
+        let isTentative = shard.runsScriptsTentatively(work)
+        work.forEachCommand { command, arguments in
+            // Such a script is undone if it meets another locked key.
+            guard command.flags.contains(.runsScript), isTentative else { return add(command, arguments, shard) }
+            command.forEachKey(in: arguments) { add(shard.partitions.key(arguments[$0])) }
+        }
         for name in work.otherKeys { shard.withKey(name) { add($0) } }
     }
 
@@ -31,6 +36,24 @@ public struct LockSet: Equatable, Sendable {
     }
 
     public mutating func add(slot: Int) { wholeSlots.append(slot) }
+
+    mutating func formUnion(_ other: LockSet) {
+        hashes += other.hashes
+        keySlots += other.keySlots
+        wholeSlots += other.wholeSlots
+        isEverything = isEverything || other.isEverything
+    }
+
+    func filter(hashes keepsHash: (UInt64) -> Bool, slots keepsSlot: (Int) -> Bool, everything: Bool) -> LockSet {
+        var kept = LockSet()
+        for (hash, slot) in zip(hashes, keySlots) where keepsHash(hash) {
+            kept.hashes.append(hash)
+            kept.keySlots.append(slot)
+        }
+        kept.wholeSlots = wholeSlots.filter(keepsSlot)
+        kept.isEverything = isEverything && everything
+        return kept
+    }
 
     /// Adds all keys that a command may touch.
     mutating func add(_ command: Command, _ arguments: Arguments, _ shard: ShardAccess) {
@@ -75,6 +98,12 @@ struct LockCounts {
 
     mutating func add(_ locks: LockSet) { change(by: 1, locks) }
     mutating func remove(_ locks: LockSet) { change(by: -1, locks) }
+
+    /// Adds locks to a set that is counted already.
+    mutating func extend(by added: LockSet) {
+        add(added)
+        count -= 1
+    }
 
     private mutating func change(by change: Int, _ locks: LockSet) {
         func apply<Item>(to counts: inout [Item: Int], _ items: [Item]) {

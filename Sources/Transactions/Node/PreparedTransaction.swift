@@ -3,11 +3,11 @@
 public import ApusCluster
 
 public struct PreparedTransaction: Sendable {
-    public let intent: Intent
-    public let locks: LockSet
+    public internal(set) var intent: Intent
+    public internal(set) var locks: LockSet
     /// Nil if the intent is logged. Otherwise the prepared transaction counts only under this slot map, and ends by
     /// itself.
-    public let heldUnder: SlotMap?
+    public internal(set) var heldUnder: SlotMap?
     /// In steady milliseconds.
     let start: Int64
     /// When `Recovery` takes over.
@@ -16,6 +16,10 @@ public struct PreparedTransaction: Sendable {
     var isStuck = false
     /// The nodes that may have its decision. Empty until the next tick.
     var homeShard: [NodeID] = []
+    /// The memory of a script's drafts and effects.
+    var byteCount = 0
+    /// Set while its script is slow.
+    var busyText: String?
 
     public init(_ intent: Intent, _ locks: LockSet, heldUnder: SlotMap?, at now: Int64, timeoutMilliseconds: Int) {
         self.intent = intent
@@ -25,5 +29,5 @@ public struct PreparedTransaction: Sendable {
         dueTime = now + Int64(timeoutMilliseconds)
     }
 
-    var blocker: Blocker { Blocker(homeSlot: heldUnder == nil ? intent.homeSlot : nil) }
+    var blocker: Blocker { Blocker(homeSlot: heldUnder == nil ? intent.homeSlot : nil, busyText: busyText) }
 }

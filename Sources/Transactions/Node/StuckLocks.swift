@@ -10,6 +10,8 @@ internal import ApusEngine
 struct Blocker: Equatable {
     /// Nil for volatile locks, which wait for their entry node.
     let homeSlot: Int?
+    /// The error with which a slow script refuses commands at once.
+    var busyText: String?
 
     /// Tells a client why its keys are not free.
     func reason(on shard: ShardAccess) -> String {
@@ -43,6 +45,10 @@ struct StuckLocks {
         let index = groups.firstIndex { $0.blocker == prepared.blocker } ?? groups.count
         if index == groups.count { groups.append((prepared.blocker, LockCounts())) }
         groups[index].locks.add(prepared.locks)
+    }
+
+    mutating func extend(_ blocker: Blocker, by added: LockSet) {
+        if let index = groups.firstIndex(where: { $0.blocker == blocker }) { groups[index].locks.extend(by: added) }
     }
 
     mutating func remove(_ prepared: PreparedTransaction) {

@@ -22,6 +22,7 @@ extension TransactionTable: KeyGuard {
         case .admitted: break
         case .blocked, .closed: return .postpone(.lock)
         case .stuck(let blocker):
+            if let busyText = blocker.busyText { return .refuse(CommandRefusal(.slowScript, busyText)) }
             return .refuse(CommandRefusal(.keysInUse, Self.timeoutText + blocker.reason(on: shard)))
         }
         // CLUSTER SETSLOT must not take a slot away from its decisions.
@@ -80,10 +81,11 @@ extension TransactionTable: KeyGuard {
     public func tend(on executor: Executor) -> [Recovery.InDoubt] {
         let shard = ShardAccess(executor)
         if isActive, let map = executor.core.conditions.current.slotMap { followMembership(under: map, on: executor) }
+        freeClosedDrafts(on: executor)
         let (overdue, inDoubt) = tick(at: shard.now)
         for prepared in overdue {
             _ = executor.tryWithPartitions(prepared.locks.partitions(of: shard.partitions)) {
-                if release(prepared.intent.id, at: shard.now) { shard.keysDidBecomeFree() }
+                if release(overdue: prepared, at: shard.now) { shard.keysDidBecomeFree() }
             }
         }
         guard !inDoubt.isEmpty else { return [] }

@@ -16,6 +16,8 @@ public final class TransactionTable: Sendable {
         var home: DecisionTable
         var keptReplies = KeptReplies()
         var barriers = Barriers()
+        /// The drafts of attempts that have ended while their partitions were not locked.
+        var closedDrafts: [(drafts: Drafts, partitions: PartitionSet)] = []
         /// The ticks since anything was open.
         var idleTickCount = 0
         var wasActive = false
@@ -23,11 +25,13 @@ public final class TransactionTable: Sendable {
         /// Set by DEBUG SKIP-RESERVATIONS, so that a test can show that it finds the missing isolation.
         var skipsLocks = false
 
-        var isIdle: Bool { lockQueue.isIdle && home.decisions.isEmpty }
+        var isIdle: Bool { lockQueue.isIdle && home.decisions.isEmpty && closedDrafts.isEmpty }
 
         mutating func findStuckTransactions(at now: Int64) {
             stuck.callWaiters(dueAt: now)
-            let found = prepared.values.filter { !$0.isStuck && now - $0.start >= StuckLocks.ageMilliseconds }
+            let found = prepared.values.filter {
+                !$0.isStuck && (now - $0.start >= StuckLocks.ageMilliseconds || $0.busyText != nil)
+            }
             guard !found.isEmpty else { return }
             for transaction in found.sorted(by: { $0.intent.id < $1.intent.id }) {
                 prepared[transaction.intent.id]?.isStuck = true
@@ -52,7 +56,7 @@ public final class TransactionTable: Sendable {
 
     let state: Mutex<State>
     private let active = Atomic<Bool>(false)
-    private let context: KeyGuardContext
+    let context: KeyGuardContext
 
     package init(_ context: KeyGuardContext) {
         self.context = context
@@ -96,7 +100,7 @@ public final class TransactionTable: Sendable {
                 return state.lockQueue.admit(locks, for: waiter, holds: false, waits: waits, at: now)
                     ? .admitted : .blocked
             }
-            guard let deadline, now < deadline else { return .stuck(blocker) }
+            guard let deadline, now < deadline, blocker.busyText == nil else { return .stuck(blocker) }
             state.stuck.park(waiter, until: deadline)
             return .blocked
         }
@@ -136,6 +140,15 @@ public final class TransactionTable: Sendable {
     /// Frees the keys of an attempt. Returns false if it has none.
     @discardableResult
     public func release(_ id: TransactionID, at now: Int64) -> Bool { change { release(id, in: &$0, at: now) } }
+
+    /// Does nothing if another worker has renewed or prepared the transaction meanwhile.
+    func release(overdue prepared: PreparedTransaction, at now: Int64) -> Bool {
+        change { state in
+            guard let present = state.prepared[prepared.intent.id], present.heldUnder != nil, present.dueTime <= now
+            else { return false }
+            return release(prepared.intent.id, in: &state, at: now)
+        }
+    }
 
     private func release(_ id: TransactionID, in state: inout State, at now: Int64) -> Bool {
         guard let prepared = state.prepared.removeValue(forKey: id) else { return false }

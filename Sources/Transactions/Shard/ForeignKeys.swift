@@ -23,12 +23,20 @@ final class ForeignKeys: KeyOverlay {
     private let shard: ShardAccess
     private let ownKeys: [KeyName]
 
-    init(_ request: Step.Decide, ownKeys: [KeyName], _ shard: ShardAccess) {
+    /// - Parameter participants: nil to name them only by the parts of the transfers.
+    init(
+        _ copies: [KeyTransfer],
+        of id: TransactionID,
+        participants: [ParticipantID]? = nil,
+        ownKeys: [KeyName] = [],
+        _ shard: ShardAccess
+    ) {
         self.shard = shard
-        transfers = Dictionary(request.subtransaction.transfers.map { ($0.key, $0) }) { first, _ in first }
-        writeSets = request.participants.map(CommitDecision.WriteSet.init)
+        transfers = Dictionary(copies.map { ($0.key, $0) }) { first, _ in first }
+        let participants = participants ?? Set(copies.map(\.part)).sorted().map { ParticipantID(part: $0, slot: 0) }
+        writeSets = participants.map(CommitDecision.WriteSet.init)
         self.ownKeys = ownKeys
-        placeholder = Array("\0borrowed by \(request.id)".utf8)
+        placeholder = Array("\0borrowed by \(id)".utf8)
     }
 
     /// Only the owner of a stand-in knows what the command does to the key.

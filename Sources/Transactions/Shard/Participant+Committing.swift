@@ -29,13 +29,18 @@ extension Participant {
         }
         let statements = try shard.find(prepared.intent.commands, for: session)
         let changes = try shard.find(request.writeSet.changes, for: session)
-        if let reason = shard.postponement(ofAdmitted: statements, writes: prepared.heldUnder == nil) {
+        let effects = try shard.find(prepared.intent.effects?.changes.map(\.command) ?? [], for: session)
+        if let reason = shard.postponement(ofAdmitted: statements + effects, writes: prepared.heldUnder == nil) {
             throw .wait(reason)
         }
         guard table.release(request.id, at: shard.now) else { return try answerWithoutIntent(request, by: map) }
         shard.keysDidBecomeFree()
         guard prepared.heldUnder ?? map === map else { return .unknown }
         if prepared.heldUnder == nil { log(.release(request.id)) }
+        if let recorded = prepared.intent.effects {
+            commit(recorded, as: effects, at: prepared.intent.time)
+            return .done
+        }
         let start = shard.reply.mark
         shard.reply.version = prepared.intent.version
         // Another node's clock must not make keys expire that were there at `prepare`, or are by the own clock.
@@ -60,6 +65,10 @@ extension Participant {
 
     func abort(_ id: TransactionID) throws(StepError) -> StepAnswer {
         if readSet?.id == id { endReadSet() }
+        if let open = openAttempt, open.id == id {
+            try lock(open.partitions)
+            closeAttempt()
+        }
         guard let prepared = table.prepared(id) else { return .unknown }
         try lock(prepared.locks.partitions(of: shard.partitions))
         if prepared.heldUnder == nil { try requireLog() }

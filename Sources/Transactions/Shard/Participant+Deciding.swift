@@ -21,13 +21,18 @@ extension Participant {
         try waitForLocks(of: work, waits: request.waits)
         try checkWatches(of: request.subtransaction)
         guard shard.unixTime <= request.validUntil else { return .brokenWatch }
-        let exported = request.subtransaction.exports.reduce(0) { sum, name in
-            sum + (shard.withEntry(name) { $1.memoryUsage(of: $0) } ?? 0)
-        }
-        guard exported <= request.copyByteLimit else { return .tooLarge }
+        guard byteCount(of: request.subtransaction.exports) <= request.copyByteLimit else { return .tooLarge }
 
         let foreignKeys =
-            request.subtransaction.transfers.isEmpty ? nil : ForeignKeys(request, ownKeys: work.keys, shard)
+            request.subtransaction.transfers.isEmpty
+            ? nil
+            : ForeignKeys(
+                request.subtransaction.transfers,
+                of: request.id,
+                participants: request.participants,
+                ownKeys: work.keys,
+                shard
+            )
         defer { foreignKeys?.removeCopies() }
         try foreignKeys?.placeCopies()
         if let term = request.term,
@@ -44,11 +49,15 @@ extension Participant {
             time: time,
             writeSets: writeSets
         )
-        guard request.term != nil else { return .decided(decision) }
+        if request.term != nil { keep(decision) }
+        return .decided(decision)
+    }
+
+    /// Logs a decision together with the changes of the home.
+    func keep(_ decision: CommitDecision) {
         log(.decision(decision))
         shard.recordChanges()
         table.keep(decision, at: shard.now)
-        return .decided(decision)
     }
 
     /// Throws only for a request without a term, which binds no participant.

@@ -53,10 +53,14 @@ extension Participant {
         shard.confirmConditions()
     }
 
-    private func fill(_ transfer: KeyTransfer) -> KeyTransfer {
+    func byteCount(of keys: [KeyName]) -> Int {
+        keys.reduce(0) { sum, name in sum + (shard.withEntry(name) { $1.memoryUsage(of: $0) } ?? 0) }
+    }
+
+    func fill(_ transfer: KeyTransfer) -> KeyTransfer {
         var transfer = transfer
         transfer.content =
-            shard.withEntry(transfer.key) { entry, keyspace -> KeyContent? in
+            shard.withEntry(transfer.key, isUse: transfer.need == .value) { entry, keyspace -> KeyContent? in
                 switch transfer.need {
                 case .value: return KeyContent(of: entry, in: keyspace)
                 case .listToFill where entry.type == .list, .setToFill where entry.type == .set: return nil

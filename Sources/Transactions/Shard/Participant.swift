@@ -15,6 +15,7 @@ package final class Participant {
     /// The last attempt for which the session has locked keys.
     var attempt: TransactionID?
     var readSet: ReadSet?
+    var openAttempt: OpenAttempt?
 
     package init(_ session: Session, _ shard: ShardAccess, _ table: TransactionTable) {
         self.session = session
@@ -35,6 +36,7 @@ package final class Participant {
     /// The session has ended.
     package func close() {
         endReadSet()
+        closeAttempt()
         if let attempt { table.orphan(attempt, at: shard.now) }
     }
 
@@ -64,6 +66,7 @@ package final class Participant {
         case .resolve(let id, let homeSlot): try resolve(id, homeSlot: homeSlot)
         case .abort(let id, _): try abort(id)
         case .forget(let id, _): try forget(id)
+        case .tentative(let step): try take(step)
         }
     }
 
@@ -124,7 +127,8 @@ package final class Participant {
         switch result {
         case .admitted: break
         case .blocked: throw waits ? .wait(.lock) : .answer(.conflict)
-        case .stuck(let blocker): throw .later(blocker.reason(on: shard))
+        case .stuck(let blocker):
+            throw blocker.busyText.map { .answer(.refused($0)) } ?? .later(blocker.reason(on: shard))
         case .closed: throw .later("its slot is moving")
         }
     }
@@ -171,7 +175,8 @@ extension StepAnswer {
     /// Whether it must wait for the write quorum.
     fileprivate var dependsOnData: Bool {
         switch self {
-        case .term, .conflict, .later, .refused: false
+        // The vote that follows a call waits in its place.
+        case .term, .conflict, .later, .refused, .ran, .outOfMemory: false
         default: true
         }
     }

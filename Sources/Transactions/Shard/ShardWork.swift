@@ -17,23 +17,51 @@ struct ShardWork {
     private(set) var flags: CommandFlags = []
 
     /// - Parameter isHome: whether the transfers are the keys of other shards.
-    init(_ subtransaction: Subtransaction, isHome: Bool, _ session: Session, _ shard: ShardAccess) throws(StepError) {
+    init(
+        _ subtransaction: Subtransaction,
+        isHome: Bool,
+        locking others: [KeyName] = [],
+        _ session: Session,
+        _ shard: ShardAccess
+    ) throws(StepError) {
         self.subtransaction = subtransaction
         statements = try shard.find(subtransaction.commands, for: session)
         remoteStatements = try shard.find(subtransaction.checks, for: session)
         let transferred = subtransaction.transfers.map(\.key)
-        guard (transferred + subtransaction.exports).allSatisfy({ $0.database < shard.partitions.databaseCount })
+        guard
+            (transferred + subtransaction.exports + others).allSatisfy({ $0.database < shard.partitions.databaseCount })
         else { throw .missingDatabase }
         let foreign = isHome ? Set(transferred) : []
         for statement in statements { add(statement, except: foreign, shard) }
         for statement in remoteStatements { flags.formUnion(statement.command.flags.intersection(.write)) }
         if !isHome { keys += transferred }
+        keys += others
+        if subtransaction.expectedSlots != nil { locks.isEverything = true }
         if subtransaction.isWatched { keys += session.watchedKeys }
         for name in keys { shard.withKey(name) { locks.add($0) } }
         partitions.formUnion(locks.partitions(of: shard.partitions))
         for name in foreign { partitions.insert(shard.partitions.partition(ofSlot: name.slot)) }
         // A snapshot must not begin between the changes and the entry in the transaction table.
         if partitions.isEmpty { partitions = .only(0) }
+    }
+
+    /// - Parameter sourceSlots: see `Drafts.sourceSlots`.
+    init(_ call: TentativeCall, _ session: Session, _ shard: ShardAccess, sourceSlots: Set<Int>) throws(StepError) {
+        let others = call.keys + (call.options.contains(.sorts) ? [] : call.lookups.map(\.key))
+        try self.init(call.subtransaction, isHome: call.options.contains(.hasCopies), locking: others, session, shard)
+        guard !flags.contains(.runsScript) else {
+            throw .answer(.refused("ERR A call of a script cannot run a script"))
+        }
+        for slot in sourceSlots { partitions.insert(shard.partitions.partition(ofSlot: slot)) }
+        // The entry node applies the rule on memory, which depends on the earlier calls.
+        flags.remove(.denyoom)
+    }
+
+    /// Creates work without commands.
+    init(locking partitions: PartitionSet) {
+        subtransaction = Subtransaction()
+        (statements, remoteStatements) = ([], [])
+        self.partitions = partitions
     }
 
     /// Returns the work as `Admission` needs it.

@@ -1,0 +1,80 @@
+// What the entry node of a script across shards needs to know and to count.
+
+package import ApusCluster
+package import ApusCommands
+package import ApusProtocol
+internal import Synchronization
+
+extension ShardAccess {
+    /// A script begins on one shard again after so many runs that have needed no other.
+    private static let stayingRunCount = 16
+
+    package var unixMicroseconds: Int64 { executor.host.unixMicroseconds }
+    package var scriptByteLimit: Int { executor.settings.scriptByteLimit }
+
+    /// Whether the scripts of a request are undone when they meet a key that they cannot have.
+    package func runsScriptsTentatively(_ work: WorkUnit) -> Bool {
+        TentativeRun.suits(work.session, work.command.runsTransaction ? work.session.transaction : nil, on: executor)
+    }
+
+    /// Whether a call needs keys of other shards than those that it names, or has needed them lately.
+    @inline(__always)
+    package func expectsOtherShards(_ command: Command, _ arguments: Arguments, under map: @autoclosure () -> SlotMap?)
+        -> Bool
+    {
+        let does =
+            command.flags.contains(.runsScript)
+            ? hasCrossedShards(command, arguments) : command.reachesOtherSlots(arguments)
+        return does && map()?.sendsScriptsAcrossShards == true
+    }
+
+    /// The same for a MULTI. One shard could not undo all commands beside a script, and has only a part of an index.
+    package func expectsOtherShards(_ transaction: Transaction, under map: SlotMap?) -> Bool {
+        guard map?.sendsScriptsAcrossShards == true else { return false }
+        let hasScripts = transaction.flags.contains(.runsScript)
+        return transaction.queued.contains { queued in
+            let command = queued.command
+            return command.traits.contains(.queriesAllShards)
+                || expectsOtherShards(command, queued.arguments.arguments, under: map)
+                || hasScripts && command.keys.isEmpty && !command.canBeUndone
+        }
+    }
+
+    private func hasCrossedShards(_ command: Command, _ arguments: Arguments) -> Bool {
+        executor.core.scripts.hasCrossedShards.load(ordering: .relaxed)
+            && executor.script(of: command, arguments)?.program.crossShardRunCount.load(ordering: .relaxed) ?? 0 > 0
+    }
+
+    /// Notes whether a script could have run on the shard of its keys alone.
+    package func noteRun(of command: Command, _ arguments: Arguments, hasStayed: Bool) {
+        guard let program = executor.script(of: command, arguments)?.program else { return }
+        let count = hasStayed ? max(0, program.crossShardRunCount.load(ordering: .relaxed) - 1) : Self.stayingRunCount
+        program.crossShardRunCount.store(count, ordering: .relaxed)
+        executor.core.scripts.hasCrossedShards.store(true, ordering: .relaxed)
+    }
+
+    /// Returns the source of the stored script or the library that a call names.
+    package func source(for command: Command, _ arguments: Arguments) -> [UInt8]? {
+        executor.script(of: command, arguments).flatMap { $0.isNew ? nil : $0.program.source }
+    }
+
+    package func remember(script source: [UInt8]) { source.withBytes(executor.core.scripts.remember) }
+
+    /// Counts a call that a `ScriptInterpreter` has answered.
+    package func count(
+        _ command: Command,
+        _ arguments: Arguments,
+        of session: Session,
+        microseconds: Int64,
+        hasFailed: Bool
+    ) {
+        let ticks = executor.core.ticks.ticks(microseconds: max(0, microseconds))
+        executor.meter.countCall(of: command.index, ticks: ticks)
+        if hasFailed { executor.meter.countFailure(of: command.index) }
+        guard ticks >= executor.settings.slowTicks else { return }
+        executor.logger.noteSlow(command, arguments, ticks, session)
+    }
+
+    /// Ends a MULTI whose commands run again as a transaction across shards, which needs its watches.
+    package func endQueue(of session: Session) { session.endQueue() }
+}

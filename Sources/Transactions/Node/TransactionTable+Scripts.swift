@@ -1,0 +1,80 @@
+// The locks of scripts across shards, which grow with each call, and the memory of their drafts.
+
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusKeyspace
+internal import Synchronization
+
+extension TransactionTable {
+    /// The memory of the open scripts. It is freed in a moment, so it must evict no key.
+    public var tentativeByteCount: Int {
+        isActive ? state.withLock { $0.prepared.values.reduce(0) { $0 + $1.byteCount } } : 0
+    }
+
+    /// Adds locks to a volatile transaction, which does not wait for them. Returns nil if it has lost its locks, or has got
+    /// them under another slot map.
+    func extend(_ id: TransactionID, by added: LockSet, under map: SlotMap, until dueTime: Int64) -> LockResult? {
+        state.withLock { state in
+            guard let index = state.prepared.index(forKey: id), state.prepared.values[index].heldUnder === map else {
+                return nil
+            }
+            state.prepared.values[index].dueTime = dueTime
+            guard !added.isEmpty else { return .admitted }
+            guard !state.barriers.closes(added) else { return .closed }
+            guard state.skipsLocks || state.lockQueue.mayExtend(state.prepared.values[index].locks, by: added) else {
+                return .blocked
+            }
+            state.lockQueue.extend(by: added)
+            if state.prepared.values[index].isStuck {
+                state.stuck.extend(state.prepared.values[index].blocker, by: added)
+            }
+            state.prepared.values[index].locks.formUnion(added)
+            context.pinnedKeys.add(1, to: added.hashes)
+            return .admitted
+        }
+    }
+
+    func note(byteCount: Int, of id: TransactionID) { state.withLock { $0.prepared[id]?.byteCount = byteCount } }
+
+    func renew(_ id: TransactionID, until dueTime: Int64, busyText: String?, at now: Int64) {
+        change { state in
+            guard state.prepared[id]?.heldUnder != nil else { return }
+            state.prepared[id]?.dueTime = dueTime
+            guard state.prepared[id]?.busyText != busyText else { return }
+            state.changeBlocker(of: id) { $0.busyText = busyText }
+            state.findStuckTransactions(at: now)
+        }
+    }
+
+    /// Prepares a volatile transaction without freeing its keys in between.
+    func convert(to intent: Intent, isLogged: Bool) {
+        change { state in
+            state.changeBlocker(of: intent.id) { prepared in
+                prepared.intent = intent
+                prepared.busyText = nil
+                if isLogged { prepared.heldUnder = nil }
+            }
+        }
+    }
+
+    func freeLater(_ drafts: Drafts, in partitions: PartitionSet) {
+        change { $0.closedDrafts.append((drafts, partitions)) }
+    }
+
+    func freeClosedDrafts(on executor: Executor) {
+        for (drafts, partitions) in state.withLock({ exchange(&$0.closedDrafts, with: []) })
+        where !executor.tryWithPartitions(partitions, drafts.free) {
+            freeLater(drafts, in: partitions)
+        }
+    }
+}
+
+extension TransactionTable.State {
+    fileprivate mutating func changeBlocker(of id: TransactionID, _ body: (inout PreparedTransaction) -> Void) {
+        guard var transaction = prepared[id] else { return }
+        if transaction.isStuck { stuck.remove(transaction) }
+        body(&transaction)
+        if transaction.isStuck { stuck.add(transaction) }
+        prepared[id] = transaction
+    }
+}

@@ -1,0 +1,83 @@
+// The calls of a script that name no keys: those on all shards, messages, and those about the entry node.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+extension CallDispatcher {
+    func performWithoutKeys(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
+        let (command, arguments) = (call.statement.command, call.statement.words.arguments)
+        if command.traits.contains(.selectsDatabase), let number = parseInteger(arguments[1]), number >= 0,
+            number < databaseCount
+        {
+            output.ok()
+        } else if command.traits.contains(.publishes) {
+            let node = if let publisher { publisher } else { try anyShard() }
+            publisher = node
+            try perform(TentativeCall(call), on: node, slot: nil, output)
+        } else if command.routing == .cursor {
+            try scan(call, output)
+        } else if command.needsAllShards, command.flags.contains(.readonly) || command.traits.contains(.empties) {
+            plan.coversCluster = true
+            _ = try performAcrossShards(call, TentativeCall(call), output)
+        } else {
+            // Indexes know no drafts.
+            let mayAsk = command.traits.contains(.queriesAllShards) && !channel.shards.contains(where: \.hasChanges)
+            if mayAsk { try lockCluster() }
+            try runOutside(call, mayAskShards: mayAsk, output)
+        }
+    }
+
+    /// Runs a command that is no part of the transaction, if possible on the entry node.
+    func runOutside(_ call: ScriptCall, mayAskShards: Bool, _ output: ReplyBuffer) throws(AttemptFailure) {
+        let command = call.statement.command
+        let own = command.routing.needsOwner || command.flags.contains(.write) ? nil : channel.topology.map.ownID
+        var step = TentativeCall(call)
+        if mayAskShards { step.options.insert(.mayAskShards) }
+        let node = if let own { own } else { try anyShard() }
+        try write(channel.ask(.run(step), of: node, renewsLocks: true), to: output)
+    }
+
+    private func lockCluster() throws(AttemptFailure) {
+        guard !exchange(&hasLockedCluster, with: true) else { return }
+        plan.coversCluster = true
+        let calls = try channel.topology.shards.map { shard throws(AttemptFailure) in
+            var call = TentativeCall()
+            call.subtransaction.expectedSlots = shard.slots
+            return (try channel.owner(of: shard.firstSlot), Int?.none, call)
+        }
+        _ = try channel.call(calls)
+    }
+
+    /// Goes on with the next shard until it has enough keys, so that a small database needs one call, as on one server.
+    private func scan(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
+        try lockCluster()
+        let whole = call.statement
+        let wantedCount =
+            if case .cursor(_, let count) = whole.command.scope { count(whole.words.arguments) } else { 0 }
+        let (page, keys) = (ReplyBuffer(capacity: 256), ReplyBuffer(capacity: 256))
+        var (step, words, keyCount) = (call, whole.words.arguments.arrays, 0)
+        var cursor: PortableCursor { words[1].withBytes { PortableCursor($0) } }
+        repeat {
+            page.clear()
+            step.statement = Statement(whole.command, OwnedArguments(words), in: whole.database)
+            do throws(AttemptFailure) {
+                try perform(TentativeCall(step), on: channel.owner(of: cursor.slot), slot: nil, page)
+            } catch {
+                guard case .answer(.departed(_, let target), _) = error else { throw error }
+                try perform(TentativeCall(step), on: target, slot: nil, page)
+            }
+            guard !page.unsent.isError, case let pair = page.unsent.elements, pair.count == 2 else {
+                return output.append(page.unsent)
+            }
+            words[1] = pair[0].string.array
+            keys.append(pair[1].body)
+            keyCount += Int(pair[1].headNumber)
+        } while cursor.isBetweenShards && keyCount < wantedCount
+        output.array(2)
+        words[1].withBytes(output.bulk)
+        output.array(keyCount)
+        output.append(keys.unsent)
+    }
+}

@@ -1,0 +1,244 @@
+// Takes each call of a script to the owners of its keys, under the locks of the script's attempt.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+/// Thread: the worker's, on the attempt's fiber.
+final class CallDispatcher {
+    let channel: StepChannel
+    let plan: LockPlan
+    let databaseCount: Int
+    /// Whether a call could not have run in a script on one shard, whatever its keys.
+    var hasUsedKeyspace = false
+    var hasLockedCluster = false
+    /// The node that publishes all messages, so that they keep their order.
+    var publisher: NodeID?
+    private let copyByteLimit: Int
+
+    init(_ channel: StepChannel, _ plan: LockPlan, databaseCount: Int, copyByteLimit: Int) {
+        self.channel = channel
+        self.plan = plan
+        self.databaseCount = databaseCount
+        self.copyByteLimit = copyByteLimit
+    }
+
+    /// Runs a call, and writes its reply.
+    func perform(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
+        let (command, arguments) = (call.statement.command, call.statement.words.arguments)
+        if command.usesWholeKeyspace(arguments) { hasUsedKeyspace = true }
+        if command.keys.isEmpty {
+            try performWithoutKeys(call, output)
+        } else if command.reachesOtherSlots(arguments) || command.reachesBeyondKeys(arguments) {
+            try sort(call, output)
+        } else {
+            _ = try performOnKeys(call, TentativeCall(call), output)
+        }
+    }
+
+    /// Returns the result of the shard that has run the command.
+    ///
+    /// - Parameter template: has the options for all shards.
+    private func performOnKeys(_ call: ScriptCall, _ template: TentativeCall, _ output: ReplyBuffer)
+        throws(AttemptFailure)
+        -> CallResult?
+    {
+        let (command, arguments) = (call.statement.command, call.statement.words.arguments)
+        var keys: [KeyName] = []
+        command.forEachKey(in: arguments, selected: call.statement.database, databaseCount: databaseCount) {
+            keys.append(KeyName(arguments[$0].array, in: $1))
+        }
+        keys.forEach(plan.learn)
+        while true {
+            var (whole, node, spans) = (template, NodeID?.none, false)
+            for key in keys {
+                let place = try plan.place(of: key, channel)
+                spans = spans || node ?? place.node != place.node
+                node = place.node
+                if place.isImport { whole.subtransaction.imports.append(key) }
+            }
+            if spans, command.routing == .firstReady, let layout = KeyLayout(command, arguments) {
+                try performOnFirstReady(call, layout, output)
+                return nil
+            }
+            if spans { return try performAcrossShards(call, template, output) }
+            do throws(AttemptFailure) {
+                let node = if let node { node } else { try anyShard() }
+                return try perform(whole, on: node, slot: keys.first?.slot, output)
+            } catch {
+                try follow(error)
+            }
+        }
+    }
+
+    /// Runs a call with one command, and writes its reply.
+    @discardableResult
+    func perform(_ call: TentativeCall, on node: NodeID, slot: Int?, _ output: ReplyBuffer) throws(AttemptFailure)
+        -> CallResult
+    {
+        let (result, replies) = try channel.call([(node, slot, call)])[0]
+        try write(replies, to: output)
+        return result
+    }
+
+    /// - Parameter replies: an array with one reply.
+    func write(_ replies: [UInt8], to output: ReplyBuffer) throws(AttemptFailure) {
+        guard !replies.isEmpty else { throw .unexpectedAnswer }
+        replies.withBytes { output.append($0.body) }
+    }
+
+    /// Prefers a shard that takes part already.
+    func anyShard() throws(AttemptFailure) -> NodeID {
+        if let shard = channel.shards.first(where: \.hasChanges) ?? channel.shards.first { return shard.node }
+        return try channel.owner(of: channel.topology.homeSlot)
+    }
+
+    /// Rethrows a failure, unless it only names the node to which keys have moved.
+    private func follow(_ failure: AttemptFailure) throws(AttemptFailure) {
+        guard case .answer(.departed(let keys, let target), _) = failure,
+            keys.contains(where: { plan.hints.departures[$0] == nil })
+        else { throw failure }
+        for key in keys { plan.hints.departures[key] = target }
+    }
+
+    // MARK: Keys of several shards
+
+    /// Tries the keys of LMPOP or its kin one by one, so that none is copied.
+    private func performOnFirstReady(_ call: ScriptCall, _ layout: KeyLayout, _ output: ReplyBuffer)
+        throws(AttemptFailure)
+    {
+        let (whole, mark) = (call.statement, output.mark)
+        var single = call
+        for number in 0..<layout.count {
+            output.rewind(to: mark)
+            single.statement = Statement(whole.command, layout.words(whole.words, keys: [number]), in: whole.database)
+            try perform(single, output)
+            guard output.bytes(since: mark).isNull else { return }
+        }
+    }
+
+    /// Splits the command, or runs it with copies or a stand-in, as a transaction of its own would.
+    func performAcrossShards(_ call: ScriptCall, _ template: TentativeCall, _ output: ReplyBuffer)
+        throws(AttemptFailure)
+        -> CallResult?
+    {
+        var homes: [NodeID] = []
+        while true {
+            let layout = try layout(of: call.statement, homes: homes)
+
+            var calls = layout.parts.map { part in
+                var own = TentativeCall(subtransaction: part.subtransaction, copyByteLimit: copyByteLimit)
+                (own.options, own.readers) = (template.options.subtracting(.sorts), template.readers)
+                return (node: part.node, slot: layout.keySlot(of: part.node, channel.topology.map), call: own)
+            }
+            guard calls.contains(where: { !$0.call.subtransaction.transfers.isEmpty }) else {
+                guard layout.writeReplies(try channel.call(calls).map(\.replies), to: output) else {
+                    throw .unexpectedAnswer
+                }
+                return nil
+            }
+            let copies: [StepAnswer.Vote]
+            do throws(AttemptFailure) {
+                copies = try channel.call(Array(calls.dropFirst())).map(\.result.copies)
+            } catch {
+                try follow(error)
+                continue
+            }
+            let byteCount = copies.reduce(0) { $0 + $1.byteCount }
+            guard byteCount <= copyByteLimit else {
+                let largest =
+                    zip(calls.dropFirst(), copies).max { $0.1.byteCount < $1.1.byteCount }?.0.node ?? calls[0].node
+                guard !homes.contains(largest) else { throw .answer(.tooLarge, from: largest) }
+                homes.append(largest)
+                continue
+            }
+            calls[0].call.subtransaction.transfers = copies.flatMap(\.transfers)
+            calls[0].call.options = template.options.union(.hasCopies)
+            calls[0].call.lookups = template.lookups
+            calls[0].call.copyByteLimit -= byteCount
+            let result = try perform(calls[0].call, on: calls[0].node, slot: calls[0].slot, output)
+            try returnChanges(result.writeSets, to: layout, readers: template.readers)
+            return result
+        }
+    }
+
+    private func layout(of statement: Statement, homes: [NodeID]) throws(AttemptFailure) -> TransactionLayout {
+        let request = TransactionRequest(
+            [(statement.command, statement.words)],
+            in: statement.database,
+            of: databaseCount
+        )
+        do throws(LayoutError) {
+            let hints = RetryHints(departures: plan.hints.departures, homes: homes)
+            return try TransactionLayout(request, hints, watches: [:], channel.topology)
+        } catch {
+            switch error {
+            case .unowned(let slot): throw .unavailable(reason: "no node serves slot \(slot)")
+            case .refused(let text): throw .final(.refused(text))
+            }
+        }
+    }
+
+    private func returnChanges(
+        _ writeSets: [CommitDecision.WriteSet],
+        to layout: TransactionLayout,
+        readers: Effects.Readers
+    )
+        throws(AttemptFailure)
+    {
+        let changed = writeSets.filter { !$0.changes.isEmpty && layout.parts.indices.contains($0.participant.part) }
+        _ = try channel.call(
+            changed.map { writeSet in
+                let part = layout.parts[writeSet.participant.part]
+                var call = TentativeCall(
+                    keys: part.subtransaction.transfers.map(\.key),
+                    changes: writeSet.changes,
+                    readers: readers
+                )
+                call.subtransaction.imports = part.subtransaction.imports
+                return (part.node, part.slot, call)
+            }
+        )
+    }
+
+    // MARK: SORT
+
+    /// Runs SORT again with the values that it has lacked (`PatternValues`).
+    private func sort(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
+        var (template, mark) = (TentativeCall(call), output.mark)
+        template.options.insert(.sorts)
+        while let missing = try performOnKeys(call, template, output)?.lookups, !missing.isEmpty {
+            output.rewind(to: mark)
+            template.lookups += try read(missing)
+        }
+    }
+
+    private func read(_ lookups: [PatternLookup]) throws(AttemptFailure) -> [PatternLookup] {
+        var calls: [NodeID: TentativeCall] = [:]
+        for lookup in lookups {
+            plan.learn(lookup.key)
+            let (node, isImport) = try plan.place(of: lookup.key, channel)
+            calls[node, default: TentativeCall()].lookups.append(lookup)
+            if isImport { calls[node]?.subtransaction.imports.append(lookup.key) }
+        }
+        let ordered = calls.sorted { $0.key < $1.key }.map { ($0.key, $0.value.lookups.first?.key.slot, $0.value) }
+        return try channel.call(ordered).flatMap(\.result.lookups)
+    }
+}
+
+extension TentativeCall {
+    init(_ call: ScriptCall) {
+        self.init(readers: call.readers)
+        subtransaction.commands = [
+            ShardCommand(index: 0, database: call.statement.database, words: call.statement.words)
+        ]
+        if call.isInScript { options.insert(.isInScript) }
+        if call.version == 3 { options.insert(.usesRESP3) }
+        if call.needsMemory { options.insert(.needsMemory) }
+    }
+}
+
+extension AttemptFailure {
+    static var unexpectedAnswer: Self { .unavailable(reason: "a node has given an unexpected answer") }
+}

@@ -1,0 +1,77 @@
+// What the attempts of one script have learnt of its keys, and the locks that the next attempt takes before it begins.
+//
+// A call never waits for a lock, because the calls come in any order. After a conflict, the next attempt waits for all known
+// keys in the order of their nodes, as other transactions do. If it keeps finding new keys, it waits for whole shards.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+/// Thread: the worker's.
+final class LockPlan {
+    private static let wholeShardConflictCount = 8
+
+    var hints = RetryHints()
+    var conflictCount = 0
+    /// Whether a call has needed all keys of all shards.
+    var coversCluster = false
+    private(set) var keys: [KeyName] = []
+
+    func learn(_ key: KeyName) {
+        keys.append(key)
+        // A loop over a few keys must not fill the memory.
+        if keys.count >= 1024, keys.count == keys.capacity { removeDuplicates() }
+    }
+
+    /// Returns the node of a key, and whether a move has brought the key there before its slot.
+    func place(of key: KeyName, _ channel: StepChannel) throws(AttemptFailure) -> (node: NodeID, isImport: Bool) {
+        if !hints.departures.isEmpty, let target = hints.departures[key] { return (target, true) }
+        return (try channel.owner(of: key.slot), false)
+    }
+
+    /// Locks the watched keys, and after a conflict also the declared and learnt ones.
+    func takeLocks(for request: TransactionRequest, _ channel: StepChannel) throws(AttemptFailure) {
+        guard let watches = channel.transport.watches else { throw .final(.brokenWatch) }
+        guard conflictCount > 0 || !watches.isEmpty else { return }
+        var calls: [NodeID: (slot: Int?, call: TentativeCall)] = [:]
+        for (slot, node) in watches.sorted(by: { $0.key < $1.key }) {
+            calls[node, default: (slot, TentativeCall())].call.subtransaction.isWatched = true
+        }
+        if conflictCount > 0 {
+            keys += request.declaredKeys
+            removeDuplicates()
+            for key in keys {
+                let (node, isImport) = try place(of: key, channel)
+                calls[node, default: (key.slot, TentativeCall())].call.keys.append(key)
+                if isImport { calls[node]?.call.subtransaction.imports.append(key) }
+            }
+            for shard in channel.topology.shards {
+                let node = try channel.owner(of: shard.firstSlot)
+                guard coversCluster || conflictCount >= Self.wholeShardConflictCount && calls[node] != nil else {
+                    continue
+                }
+                calls[node, default: (nil, TentativeCall())].call.subtransaction.expectedSlots = shard.slots
+            }
+        }
+        for node in calls.keys.sorted() { try channel.requireLink(to: node) }
+        for (node, var part) in calls.sorted(by: { $0.key < $1.key }) {
+            part.call.options = .waits
+            _ = try channel.call([(node, part.slot, part.call)])
+        }
+    }
+
+    private func removeDuplicates() {
+        var seen: Set<KeyName> = []
+        keys.removeAll { !seen.insert($0).inserted }
+        keys.reserveCapacity(2 * keys.count)
+    }
+}
+
+extension TransactionRequest {
+    var declaredKeys: [KeyName] {
+        commands.flatMap { command, words in
+            command.allKeyPositions(in: words.arguments).map { KeyName(words.arguments[$0].array, in: database) }
+        }
+    }
+}

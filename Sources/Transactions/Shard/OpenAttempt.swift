@@ -1,0 +1,95 @@
+// What a shard keeps of a script across shards between its calls: the locked keys, their drafts, and the effects.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+
+/// Memory: its `Participant` owns it, and must free the drafts. Thread: the worker's.
+final class OpenAttempt {
+    let id: TransactionID
+    let drafts = Drafts()
+    var callCount = 0
+    /// The partitions of all locked keys.
+    private(set) var partitions = PartitionSet.none
+    private(set) var coversShard = false
+    private(set) var keys: [KeyName] = []
+    private var knownKeys: Set<KeyName> = []
+    private var hashes: Set<UInt64> = []
+    private var wholeSlots: Set<Int> = []
+    private var recorded = CallEffects()
+    /// The removals of keys that had expired, but had to stay.
+    private var expiries: [CallEffects.Change] = []
+    private var recordedByteCount = 0
+
+    init(_ id: TransactionID) { self.id = id }
+
+    var hasChanges: Bool { !recorded.changes.isEmpty }
+    var hasMessages: Bool { !recorded.messages.isEmpty }
+    var byteCount: Int { recordedByteCount + drafts.byteCount + 256 * keys.count }
+
+    var effects: CallEffects {
+        guard hasChanges, !expiries.isEmpty else { return recorded }
+        return CallEffects(changes: expiries + recorded.changes, messages: recorded.messages)
+    }
+
+    // MARK: Locks
+
+    /// Returns those of `locks` that the attempt does not have yet.
+    func lacking(_ locks: LockSet) -> LockSet {
+        locks.filter(hashes: { !hashes.contains($0) }, slots: { !wholeSlots.contains($0) }, everything: !coversShard)
+    }
+
+    /// Notes that the attempt has got the locks of `work`, and removes those of the new keys that have expired.
+    func didLock(_ work: ShardWork, _ shard: ShardAccess) {
+        hashes.formUnion(work.locks.hashes)
+        wholeSlots.formUnion(work.locks.wholeSlots)
+        coversShard = coversShard || work.locks.isEverything
+        partitions.formUnion(work.partitions)
+        for name in work.keys where add(name) && !shard.removeIfExpired(name, drafts) {
+            let removal = ShardCommand(
+                index: 0,
+                database: name.database,
+                words: OwnedArguments([Array("DEL".utf8), name.bytes])
+            )
+            expiries.append(CallEffects.Change(command: removal, readers: .all))
+        }
+    }
+
+    /// Returns the keys with drafts in some slots. A command may use them without naming them, as TS.ADD does.
+    func companions(in slots: [Int]) -> [KeyName] {
+        var names: [KeyName] = []
+        if !slots.isEmpty {
+            drafts.forEachKey { if slots.contains($0.slot) { names.append(KeyName($0.bytes.array, in: $1)) } }
+        }
+        for name in names { _ = add(name) }
+        return names
+    }
+
+    private func add(_ name: KeyName) -> Bool {
+        guard knownKeys.insert(name).inserted else { return false }
+        keys.append(name)
+        return true
+    }
+
+    // MARK: Effects
+
+    /// - Parameter request: an array of strings in RESP.
+    func record(_ request: Bytes, in database: Int, for readers: Effects.Readers) {
+        let words = ArgumentVector(capacity: 8)
+        request.forEachElement { words.append($0.string) }
+        let owned = withExtendedLifetime(words) { OwnedArguments(copying: words.slice(from: 0, count: words.count)) }
+        recorded.changes.append(
+            CallEffects.Change(command: ShardCommand(index: 0, database: database, words: owned), readers: readers)
+        )
+        recordedByteCount += request.count + 16 * words.count + 96
+    }
+
+    func record(_ messages: [HeldMessage]) {
+        recorded.messages += messages
+        for held in messages {
+            recordedByteCount += held.publication.channel.count + held.publication.message.count + 96
+        }
+    }
+}

@@ -1,0 +1,184 @@
+// Runs the calls of a script across shards: locks their keys, and keeps their changes as drafts.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+
+extension Participant {
+    func take(_ step: TentativeStep) throws(StepError) -> StepAnswer {
+        switch step.action {
+        case .call(let call): return try perform(call, step)
+        case .vote(let participant, let homeSlot): return try vote(as: participant, homeSlot: homeSlot, step)
+        case .decide(let term, let participants): return try decide(in: term, for: participants, step)
+        case .renew(let busyText):
+            table.renew(step.id, until: shard.now + Int64(step.timeoutMilliseconds), busyText: busyText, at: shard.now)
+            return .done
+        case .run(let call): return try runWithoutKeys(call, step)
+        case .source(let item):
+            let statement = try shard.find([item], for: session)[0]
+            guard let source = shard.source(for: statement.command, statement.words.arguments) else { return .done }
+            shard.reply.array(1)
+            source.withBytes(shard.reply.bulk)
+            return .done
+        }
+    }
+
+    /// Frees the drafts. The locks are the transaction table's.
+    func closeAttempt() {
+        guard let open = openAttempt.take() else { return }
+        if shard.hasLocked(open.partitions) {
+            open.drafts.free()
+        } else {
+            table.freeLater(open.drafts, in: open.partitions)
+        }
+    }
+
+    /// Throws if this node has given up the attempt, or lacks some of its calls.
+    func requireAttempt(of step: TentativeStep) throws(StepError) -> OpenAttempt {
+        guard let open = openAttempt, open.id == step.id, open.callCount == step.callCount else {
+            throw .answer(.unknown)
+        }
+        return open
+    }
+
+    private func perform(_ call: TentativeCall, _ step: TentativeStep) throws(StepError) -> StepAnswer {
+        if step.callCount == 0, openAttempt?.id != step.id {
+            closeAttempt()
+            openAttempt = OpenAttempt(step.id)
+        }
+        let open = try requireAttempt(of: step)
+        let work = try ShardWork(call, session, shard, sourceSlots: open.drafts.sourceSlots)
+        let changes = try shard.find(call.changes, for: session)
+        let map = try admit(work, adding: changes.isEmpty ? [] : .write)
+        if call.options.contains(.needsMemory), shard.isOutOfMemory { return .outOfMemory }
+        try checkCursor(of: work, by: map)
+        try checkWatches(of: call.subtransaction)
+        try hold(work, for: open, step, under: map, waits: call.options.contains(.waits))
+
+        var outcome = Result<CallResult, StepError>.failure(.answer(.unknown))
+        let hasCopies = call.options.contains(.hasCopies)
+        let context = CallContext(call, step)
+        shard.withContext(context) {
+            let messages = shard.withDrafts(
+                open.drafts,
+                of: work.keys + open.companions(in: work.locks.wholeSlots),
+                foreignKeys: hasCopies ? Set(call.subtransaction.transfers.map(\.key)) : [],
+                takeEffect: { open.record($1, in: $0, for: call.readers) },
+                { outcome = Result { () throws(StepError) in try run(work, changes, of: call, step.id) } }
+            )
+            open.record(messages ?? [])
+        }
+        // The intent must name the companions that the call has changed.
+        _ = open.companions(in: work.locks.wholeSlots)
+        table.note(byteCount: open.byteCount, of: open.id)
+        guard open.byteCount <= shard.scriptByteLimit || !call.options.contains(.isLimited) else {
+            return .refused(
+                "ERR The changes of a script across shards exceed 'script-memory-limit'. Nothing has changed"
+            )
+        }
+        var result = try outcome.get()
+        for name in context.patternValues?.missing ?? [] {
+            result.lookups.append(
+                PatternLookup(key: KeyName(name.key, in: work.statements[0].database), field: name.field)
+            )
+        }
+        (result.hasChanges, result.hasMessages) = (open.hasChanges, open.hasMessages)
+        open.callCount += 1
+        return .ran(result)
+    }
+
+    private func hold(_ work: ShardWork, for open: OpenAttempt, _ step: TentativeStep, under map: SlotMap, waits: Bool)
+        throws(StepError)
+    {
+        if open.callCount == 0 {
+            let prepared = PreparedTransaction(
+                // The vote replaces this empty intent.
+                Intent(of: open, as: ParticipantID(part: 0, slot: 0), homeSlot: 0, time: 0),
+                work.locks,
+                heldUnder: map,
+                at: shard.now,
+                timeoutMilliseconds: step.timeoutMilliseconds
+            )
+            try require(table.prepare(prepared, for: session.sessionAddress, waits: waits), waits: waits)
+            attempt = step.id
+            shard.confirmConditions()
+        } else {
+            try extendLocks(by: open.lacking(work.locks), step, under: map)
+        }
+        open.didLock(work, shard)
+    }
+
+    /// Throws unless the attempt has kept its locks all the time, and gets the added ones.
+    func extendLocks(by added: LockSet, _ step: TentativeStep, under map: SlotMap) throws(StepError) {
+        let dueTime = shard.now + Int64(step.timeoutMilliseconds)
+        guard let result = table.extend(step.id, by: added, under: map, until: dueTime) else { throw .answer(.unknown) }
+        try require(result, waits: false)
+    }
+
+    /// The drafts of all keys are in place.
+    private func run(_ work: ShardWork, _ changes: [Statement], of call: TentativeCall, _ id: TransactionID)
+        throws(StepError) -> CallResult
+    {
+        var result = CallResult()
+        let (subtransaction, hasCopies) = (call.subtransaction, call.options.contains(.hasCopies))
+        if !hasCopies, !subtransaction.transfers.isEmpty {
+            result.copies.byteCount = byteCount(of: subtransaction.transfers.filter { $0.need == .value }.map(\.key))
+            // Otherwise the entry node tries this shard as the place of the command.
+            if result.copies.byteCount <= call.copyByteLimit {
+                result.copies.transfers = subtransaction.transfers.map(fill)
+            }
+        }
+        guard byteCount(of: subtransaction.exports) <= call.copyByteLimit else { throw .answer(.tooLarge) }
+        for var lookup in call.options.contains(.sorts) ? [] : call.lookups {
+            lookup.value = shard.value(of: lookup.name, in: lookup.key.database)
+            result.lookups.append(lookup)
+        }
+        let foreignKeys = hasCopies ? ForeignKeys(subtransaction.transfers, of: id, shard) : nil
+        defer { foreignKeys?.removeCopies() }
+        try foreignKeys?.placeCopies()
+        shard.run(work.statements, for: session) { next in
+            guard next == nil else { return }
+            for (item, change) in zip(call.changes, changes) { shard.apply(change, isQuiet: item.isQuiet) }
+        }
+        result.writeSets = foreignKeys?.writeSets ?? []
+        return result
+    }
+
+    /// Throws if a SCAN has finished this node's part of a slot that moves key by key.
+    private func checkCursor(of work: ShardWork, by map: SlotMap) throws(StepError) {
+        guard let scan = work.statements.first, scan.command.routing == .cursor else { return }
+        let cursor = PortableCursor(scan.words.arguments[1])
+        guard cursor.isAtTarget, let target = map.migrationTarget(of: cursor.slot).flatMap(map.member) else { return }
+        throw .answer(.departed([], to: target.id))
+    }
+
+    private func runWithoutKeys(_ call: TentativeCall, _ step: TentativeStep) throws(StepError) -> StepAnswer {
+        let work = try ShardWork(call.subtransaction, isHome: false, session, shard)
+        guard work.locks.isEmpty || !work.flags.contains(.write) else {
+            return .refused("ERR A script across shards cannot undo this command")
+        }
+        switch shard.admit(work.part(adding: []), in: work.partitions, for: session, isOtherFull: false, confirm: {}) {
+        case .run, .runUnlocked: break
+        case .postpone(let reason): throw .wait(reason)
+        case .refuse(let refusal): throw .refused(refusal)
+        }
+        shard.withContext(CallContext(call, step)) { shard.run(work.statements, for: session) }
+        return .done
+    }
+}
+
+extension CallContext {
+    fileprivate init(_ call: TentativeCall, _ step: TentativeStep) {
+        let options = call.options
+        self.init(
+            time: step.time,
+            version: options.contains(.usesRESP3) ? 3 : 2,
+            isInScript: options.contains(.isInScript)
+        )
+        mayAskShards = options.contains(.mayAskShards)
+        guard options.contains(.sorts) else { return }
+        patternValues = PatternValues(Dictionary(call.lookups.map { ($0.name, $0.value) }) { first, _ in first })
+    }
+}
