@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from message_history import Delivery, MessageHistory
 from servers import Server
+from transaction_workload import script_words
 from wire import Closed, Error, Wire
 
 BURST_LENGTH = 8
@@ -65,7 +66,7 @@ class MessageWorkload:
 
     def _send(self, wire: Wire, message: str, keys: Sequence[str], chance: random.Random) -> bool:
         """Returns whether the message is acknowledged."""
-        script = ("EVAL", ANNOUNCE, len(keys), *keys, self._channel, message)
+        script = ("EVAL", *script_words(ANNOUNCE, keys, [self._channel, message], chance))
         words = chance.choice([("PUBLISH", self._channel, message), script])
         if chance.random() < 0.5:
             return isinstance(wire.call(*words), int)

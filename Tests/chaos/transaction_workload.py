@@ -27,8 +27,14 @@ ACCOUNT_COUNT = 6
 COUNTER_COUNT = 3
 BURST_PAUSE_SECONDS = 0.01
 OBSERVER_PAUSE_SECONDS = 0.02
+SNAPSHOT_PAUSE_SECONDS = 0.5
 
 TRANSFER = "return {redis.call('DECRBY', KEYS[1], ARGV[1]), redis.call('INCRBY', KEYS[2], ARGV[1])}"
+#: A change between its reads and its writes is overwritten, and so changes the sum. It reads its own writes, too.
+SLOW_TRANSFER = """local source, target = redis.call('GET', KEYS[1]) or 0, redis.call('GET', KEYS[2]) or 0
+redis.call('MSET', KEYS[1], source, KEYS[2], target + ARGV[1])
+return {redis.call('DECRBY', KEYS[1], ARGV[1]), tonumber(redis.call('GET', KEYS[2]))}"""
+INCREMENT = "local all = {} for i, key in ipairs(KEYS) do all[i] = redis.call('INCR', key) end return all"
 AUDIT = "local all = {} for i, key in ipairs(KEYS) do all[i] = redis.call('GET', key) end return all"
 #: An empty argument reads its key, and any other is appended.
 JOURNALS = """local replies = {} for i, key in ipairs(KEYS) do
@@ -37,6 +43,19 @@ end return replies"""
 ONE_COMMAND = "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
 #: This share of the MULTIs may have scripts.
 SCRIPTED_SHARE = 0.4
+#: This share of the scripts declare only some of their keys, or none.
+UNDECLARED_SHARE = 0.7
+#: The beginning of a script whose arguments are the number of its keys, the keys, and its own arguments.
+KEYS_FROM_ARGUMENTS = "local KEYS, ARGV = {unpack(ARGV, 2, ARGV[1] + 1)}, {unpack(ARGV, ARGV[1] + 2)} "
+
+
+def script_words(source: str, keys: Sequence[str], arguments: Sequence[str], chance: random.Random) -> list[str]:
+    """Returns the arguments of EVAL. The script finds all keys in KEYS, although the call may not declare them."""
+    words = [str(len(keys)), *keys, *arguments]
+    if chance.random() >= UNDECLARED_SHARE:
+        return [source, *words]
+    declared = keys[: chance.randrange(len(keys))]
+    return [KEYS_FROM_ARGUMENTS + source, str(len(declared)), *declared, *words]
 
 
 def with_scripts(commands: Pipeline, chance: random.Random) -> Pipeline:
@@ -47,7 +66,9 @@ def with_scripts(commands: Pipeline, chance: random.Random) -> Pipeline:
     writes = [index for index, words in enumerate(commands) if words[0] not in ("GET", "LRANGE")]
     plain = chance.choice(writes) if writes else None
     return [
-        ("EVAL", ONE_COMMAND, "1", key, name, *rest) if index != plain and chance.random() < 0.7 else (name, key, *rest)
+        ("EVAL", *script_words(ONE_COMMAND, [key], [name, *rest], chance))
+        if index != plain and chance.random() < 0.7
+        else (name, key, *rest)
         for index, (name, key, *rest) in enumerate(commands)
     ]
 
@@ -105,12 +126,13 @@ class Client:
         return Exchange(words, last.reply, last.node, last.start, last.end)
 
     def _script(self, source: str, keys: Sequence[str], *arguments: str, name: str = "EVAL") -> Exchange:
-        return self._connection.send([(name, source, str(len(keys)), *keys, *arguments)])[0]
+        return self._connection.send([(name, *script_words(source, keys, arguments, self._chance))])[0]
 
     def _transfer(self) -> None:
         keys, amount = self._chance.sample(self._history.accounts, 2), str(self._chance.randint(1, 1000))
         if self._chance.random() < 0.5:
-            self._history.record_transfer(keys, self._script(TRANSFER, keys, amount))
+            source = self._chance.choice([TRANSFER, SLOW_TRANSFER])
+            self._history.record_transfer(keys, self._script(source, keys, amount))
         elif self._begin():
             commands: Pipeline = [("DECRBY", keys[0], amount), ("INCRBY", keys[1], amount)]
             self._history.record_transfer(keys, self._execute(commands))
@@ -135,7 +157,9 @@ class Client:
 
     def _increment(self) -> None:
         keys = self._chance.sample(self._history.counters, COUNTER_COUNT)
-        if self._begin():
+        if self._chance.random() < 0.4:
+            self._history.record_increment(self._script(INCREMENT, keys))
+        elif self._begin():
             self._history.record_increment(self._execute([("INCR", key) for key in keys]))
 
     def _use_journals(self) -> None:
@@ -149,7 +173,7 @@ class Client:
             for lists, value in zip(slots, values, strict=True)
         ]
         texts = [(value or b"").decode() for value in values]
-        if chance.random() < 0.3:
+        if chance.random() < 0.4:
             exchange = self._script(JOURNALS, keys, *texts)
         elif self._begin():
             pairs = zip(keys, texts, strict=True)
@@ -196,6 +220,13 @@ class Observer:
             self._owners[key] = self._chance.choice(named or self._nodes)
 
 
+def take_snapshots(nodes: Sequence[Server], chance: random.Random, stop: threading.Event) -> None:
+    """Sends BGSAVE to random nodes. One without an append-only file loads that snapshot after a kill."""
+    while not stop.wait(SNAPSHOT_PAUSE_SECONDS):
+        with contextlib.suppress(OSError, Closed), chance.choice(nodes).connect(1) as wire:
+            wire.call("BGSAVE")
+
+
 class TransactionWorkload:
     def __init__(self, nodes: Sequence[Server], lists: Sequence[Lists], settings: Settings, chance: random.Random):
         #: One for each round.
@@ -214,12 +245,13 @@ class TransactionWorkload:
         history = TransactionHistory(name, shards, accounts, counters)
         self.histories.append(history)
         pairs = itertools.cycle(itertools.combinations(layout.primaries, 2))
-        with ThreadPoolExecutor(CLIENT_COUNT + 1) as threads:
+        with ThreadPoolExecutor(CLIENT_COUNT + 2) as threads:
             try:
                 observer = Observer(self._nodes, layout, history, random.Random(self._chance.random()))
                 # Without reservations, an old value shows only for a moment.
                 runs = [
-                    threads.submit(observer.run, 0 if settings.skips_reservations else OBSERVER_PAUSE_SECONDS, stop)
+                    threads.submit(observer.run, 0 if settings.skips_reservations else OBSERVER_PAUSE_SECONDS, stop),
+                    threads.submit(take_snapshots, self._nodes, random.Random(self._chance.random()), stop),
                 ]
                 for index in range(CLIENT_COUNT):
                     chance = random.Random(self._chance.random())
