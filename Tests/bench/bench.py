@@ -21,6 +21,7 @@ from documents import documents
 from durability import Durability
 from encryption import Encryption
 from gateway import gateway
+from gateway_scripts import gateway_scripts
 from growth import growth
 from idle_cluster import secret
 from maintenance import Maintenance
@@ -70,6 +71,7 @@ PARTS = {
     "autopilot": autopilot,
     "gateway": gateway,
     "transactions": transactions,
+    "gateway-scripts": gateway_scripts,
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),
     "info": lambda *setting: CPU(*setting).info(),
