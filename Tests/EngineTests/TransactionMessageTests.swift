@@ -62,7 +62,29 @@ private var steps: [Step] {
         .commit(Step.Commit(id: id, time: 5, writeSet: writeSet, isAsking: false, isForClient: true)),
         .decide(decide), .prepare(prepare(.optimistic)), .resolve(id, homeSlot: 5), .abort(id, isAnswered: true),
         .forget(id, isAnswered: false),
+    ] + tentativeSteps(subtransaction)
+}
+
+private func tentativeSteps(_ withCopies: Subtransaction) -> [Step] {
+    let key = KeyName(Array("k".utf8), in: 0)
+    let plain = TentativeCall(
+        subtransaction: prepare(.durable).subtransaction,
+        keys: [key],
+        changes: [command("DEL k")],
+        lookups: [PatternLookup(key: key, field: [102])],
+        options: .isInScript,
+        copyByteLimit: 100
+    )
+    var keyless = TentativeCall()
+    keyless.subtransaction.commands = [command("TIME")]
+    let actions: [(callCount: Int, action: TentativeStep.Action)] = [
+        (0, .call(plain)), (1, .renew(busyText: "BUSY")), (1, .vote(participant, homeSlot: nil)),
+        (0, .call(TentativeCall(subtransaction: withCopies, options: [.hasCopies, .sorts], copyByteLimit: 100))),
+        (1, .decide(nil, participants: [participant])), (0, .run(keyless)), (0, .source(command("FCALL f 0"))),
     ]
+    return actions.map {
+        .tentative(TentativeStep(id: id, callCount: $0, time: 5, timeoutMilliseconds: 1000, action: $1))
+    }
 }
 
 private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
@@ -99,6 +121,16 @@ private func damage(_ bytes: [UInt8], _ random: inout SplitMix) -> [UInt8] {
                 name + [1, 0xAC, 2, 7], name + [3, 0xAC, 2, 7],
             ]
         )
+    }
+
+    @Test func `keeps its format for the effects of a script`() throws {
+        let attempt = OpenAttempt(id)
+        Array("*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n".utf8).withBytes { attempt.record($0, in: 0, for: .all) }
+        let bytes = Record.intent(Intent(of: attempt, as: participant, homeSlot: 5, time: 128)).encoded
+        let head: [UInt8] = [1, 4, 0xAC, 2, 7, 1, 0xCD, 0x3B, 5, 0, 0, 0, 0x80, 1, 0]
+
+        #expect(bytes == Array(Record.name.utf8) + head + [1, 0, 0, 0, 2, 3, 68, 69, 76, 1, 107, 3, 0])
+        #expect(try bytes.withBytes(Record.init)?.encoded == bytes)
     }
 
     @Test func `is read whole or refused`() throws {

@@ -27,7 +27,7 @@ enum ShardFault: CaseIterable {
 
 /// Each adds 1 to the keys `a` and `c`, which belong to the nodes 2 and 1.
 enum TransactionForm: CaseIterable {
-    case multi, script, scriptInMulti, twoScripts
+    case multi, script, scriptInMulti, twoScripts, undeclaredKeys
 
     static let increment = #"EVAL "for _, key in ipairs(KEYS) do redis.call('INCR', key) end return 1""#
 
@@ -36,6 +36,7 @@ enum TransactionForm: CaseIterable {
         case .multi: ["MULTI", "INCR a", "INCR c", "EXEC"]
         case .script: ["\(Self.increment) 2 a c"]
         case .scriptInMulti: ["MULTI", "INCR c", "\(Self.increment) 1 a", "EXEC"]
+        case .undeclaredKeys: [#"EVAL "redis.call('INCR', KEYS[1]) redis.call('INCR', 'c') return 1" 1 a"#]
         case .twoScripts: ["MULTI", "\(Self.increment) 1 a", "\(Self.increment) 1 c", "EXEC"]
         }
     }
@@ -43,7 +44,7 @@ enum TransactionForm: CaseIterable {
 
 extension GatewayCluster {
     /// A transaction between three nodes takes fewer steps.
-    static let stepCount = 9
+    static let stepCount = 13
 
     /// Returns a cluster whose links are open, and whose keys `a` and `c` are 0.
     static func warm() -> GatewayCluster {

@@ -176,7 +176,7 @@ extension Keyspace {
     /// Removes the entry of a key, even if it has expired. The caller then owns it.
     func takeOut(_ key: StoredKey) -> Entry? {
         let place = key.withKey { self[key.database][key.slot].find($0.bytes, hash: $0.hash, in: environment) }
-        return place.map { takeOut($0, slot: key.slot, in: key.database, shrinking: false) }
+        return place.map { takeOut($0, slot: key.slot, in: key.database) }
     }
 
     func insert(_ entry: Entry, as key: StoredKey) { key.withKey { insert(entry, $0, in: key.database) } }
