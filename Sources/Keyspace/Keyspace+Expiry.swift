@@ -29,7 +29,7 @@ extension Keyspace {
     func keepsExpired(at place: Table.EntryPosition, _ key: Key, in database: Int, writing: Bool) -> Bool {
         switch lazyExpiry {
         case .ignore: return true
-        case _ where isPinned(place.entry): return true
+        case _ where outlivesExpiry(place.entry): return true
         case .hide where !writing: return false
         case .remove, .hide:
             expire(at: place, slot: key.slot, in: database, shrinking: true)
@@ -40,6 +40,9 @@ extension Keyspace {
     /// Removes the entry at `place`, which has expired.
     func expire(at place: Table.EntryPosition, slot: Int, in database: Int, shrinking: Bool) {
         report(.expired, of: place.entry, slot: slot, in: database)
+        if pinnedKeys != nil {
+            recentExpiries.add(environment.hasher.hash(of: place.entry.key), expiry: place.entry.expiryTime)
+        }
         // A running snapshot can omit the key, because the key will still be expired when the snapshot is loaded.
         if snapshotWalk != nil { skipInSnapshot(key(place.entry.key), in: database) }
         let entry = takeOut(place, slot: slot, in: database, shrinking: shrinking)

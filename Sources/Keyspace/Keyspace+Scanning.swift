@@ -124,7 +124,7 @@ extension Keyspace {
 extension Keyspace {
     /// Whether `entry` has expired, is not pinned, and expired keys are not ignored.
     func isExpired(_ entry: Entry) -> Bool {
-        entry.hasExpiry && entry.expiryTime < now && lazyExpiry != .ignore && !isPinned(entry)
+        entry.hasExpiry && entry.expiryTime < now && lazyExpiry != .ignore && !outlivesExpiry(entry)
     }
 
     /// Visits the unexpired keys of a chain. First removes the expired keys if `lazyExpiry` is `.remove`.

@@ -60,6 +60,8 @@ public final class Keyspace {
     public var lazyExpiry = LazyExpiry.remove
     /// Shared by all keyspaces of a node; nil outside a cluster.
     public var pinnedKeys: PinnedKeys?
+    /// Empty outside a cluster.
+    public internal(set) var recentExpiries = RecentExpiries()
     /// If false, `expireSlice` and `expireFieldsSlice` do nothing.
     public var isActiveExpiryEnabled = true
     /// The number of keys that were removed because they had expired.

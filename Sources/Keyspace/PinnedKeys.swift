@@ -8,6 +8,7 @@ internal import Synchronization
 public final class PinnedKeys: Sendable {
     private let counts = Mutex<[UInt64: Int]>([:])
     private let hasKeys = Atomic<Bool>(false)
+    fileprivate let firstDelayedExpiry = Atomic<Int64>(.max)
 
     public init() {}
 
@@ -22,6 +23,9 @@ public final class PinnedKeys: Sendable {
         }
     }
 
+    /// Keeps all keys whose expiry is not before `time`, but lets them be evicted. Nil ends this.
+    public func delayExpiry(from time: Int64?) { firstDelayedExpiry.store(time ?? .max, ordering: .releasing) }
+
     fileprivate func contains(_ hash: @autoclosure () -> UInt64) -> Bool {
         guard hasKeys.load(ordering: .acquiring) else { return false }
         let hash = hash()
@@ -31,4 +35,8 @@ public final class PinnedKeys: Sendable {
 
 extension Keyspace {
     func isPinned(_ entry: Entry) -> Bool { pinnedKeys?.contains(environment.hasher.hash(of: entry.key)) == true }
+
+    func outlivesExpiry(_ entry: Entry) -> Bool {
+        isPinned(entry) || entry.expiryTime >= pinnedKeys?.firstDelayedExpiry.load(ordering: .acquiring) ?? .max
+    }
 }

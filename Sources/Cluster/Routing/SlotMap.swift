@@ -181,6 +181,15 @@ public final class SlotMap: Sendable {
     @inlinable
     public func servesHere(_ slot: Int) -> Bool { dispositions[slot] == Disposition.served.rawValue }
 
+    /// Whether this node is a serving primary in both maps, and has the same part in each of the slots.
+    package func treats(_ slots: some Sequence<Int>, like other: SlotMap) -> Bool {
+        [self, other].allSatisfy { $0.isPrimary && $0.health == .ok && $0.knowsTentativeCalls }
+            && slots.allSatisfy { slot in
+                servesHere(slot) == other.servesHere(slot) && isMine(slot) == other.isMine(slot)
+                    && migrating[slot] == other.migrating[slot] && importing[slot] == other.importing[slot]
+            }
+    }
+
     /// Whether commands on any slot wait for the result of a hand-over.
     public var hasWaitingSlots: Bool { !undecided.waiting.isEmpty }
 

@@ -103,6 +103,8 @@ extension Call {
     ) -> StreamConsumer {
         if let consumer = value.consumer(named: arguments[index], of: group) {
             consumer.seenTime = now
+            // Only its effects remain of a call on drafts. A claim of nothing sets the time.
+            if drafts != nil { propagate("XCLAIM", arguments[keyIndex], group.name, arguments[index], 0, "0-0") }
             return consumer
         }
         noteChange(ofKeyAt: keyIndex)

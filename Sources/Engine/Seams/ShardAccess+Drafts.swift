@@ -91,13 +91,15 @@ extension ShardAccess {
         messages.forEach(executor.broker.release)
     }
 
-    /// Removes a key that the caller has just locked, if it has expired. The lock would keep it alive.
+    /// Removes a locked key without a draft, if it has expired at `time`. The lock would keep it alive.
     ///
     /// - Returns: false if only the drafts lack it, because writes are paused.
-    package func removeIfExpired(_ name: KeyName, _ drafts: Drafts) -> Bool {
+    package func removeIfExpired(_ name: KeyName, at time: Int64, _ drafts: Drafts) -> Bool {
         withKey(name) { key in
             let keyspace = executor.call.keyspace(of: key)
-            guard keyspace.storedEntry(of: key, in: name.database)?.expiry ?? .max < keyspace.now else { return true }
+            guard keyspace.storedEntry(of: key, in: name.database)?.expiry ?? .max < min(time, keyspace.now),
+                !drafts.contains(key, in: name.database)
+            else { return true }
             let pinnedKeys = keyspace.pinnedKeys.take()
             defer { keyspace.pinnedKeys = pinnedKeys }
             guard !keyspace.contains(key, in: name.database), keyspace.storedEntry(of: key, in: name.database) != nil
@@ -105,6 +107,25 @@ extension ShardAccess {
             drafts.hide(key, in: name.database, of: keyspace)
             return false
         }
+    }
+
+    /// Whether only its lock keeps a key alive.
+    package func hasExpired(_ name: KeyName) -> Bool {
+        withKey(name) { key in
+            let keyspace = executor.call.keyspace(of: key)
+            return keyspace.storedEntry(of: key, in: name.database)?.expiry ?? .max < keyspace.now
+        }
+    }
+
+    /// Whether a key may have been removed for an expiry at or after `time`.
+    package func mayHaveExpired(_ name: KeyName, since time: Int64) -> Bool {
+        withKey(name) { executor.call.keyspace(of: $0).recentExpiries.mayContain($0.hash, since: time) }
+    }
+
+    /// The patterns of SORT need this right on each node whose keys they name.
+    package func mayReadAllKeys(_ session: Session) -> Bool {
+        guard session.obstacles.contains(.restricted), let user = session.user else { return true }
+        return [user, session.secondUser ?? user].allSatisfy { $0.selectors.contains(where: \.keys.allowReadingAll) }
     }
 
     package func value(of name: PatternValues.Name, in database: Int) -> [UInt8]? {

@@ -6,39 +6,48 @@ internal import ApusProtocol
 internal import Synchronization
 
 final class FlushJob: GatewayJob {
-    /// The reply, which the cluster's thread writes.
-    private final class Outcome: Sendable {
-        let reply = Mutex<String?>(nil)
-    }
-
     private let flush: any GatewayJob
-    private var outcome: Outcome?
+    private var removal: IndexRemoval?
 
     init(_ flush: any GatewayJob) { self.flush = flush }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
-        if outcome == nil {
+        if removal == nil {
             guard flush.advance(client, reply) else { return false }
-            guard !reply.unsent.isError, let host = client.gateway.executor.featureHost, host.hasSharedDefinitions
-            else {
-                return true
-            }
-            reply.clear()
-            let outcome = Outcome()
-            self.outcome = outcome
-            host.removeSharedDefinitions { error in
-                outcome.reply.withLock { $0 = error.map { "-\($0)\r\n" } ?? "+OK\r\n" }
+            if !reply.unsent.isError {
+                removal = IndexRemoval(holding: reply, since: reply.mark - reply.unsent.count, client)
             }
         }
-        guard let text = outcome?.reply.withLock({ $0 }) else {
-            client.wake(at: client.gateway.now + 1)
-            return false
-        }
-        reply.append(text)
-        return true
+        return removal?.advance(client, reply) ?? true
     }
 
     var isPreparing: Bool { flush.isPreparing }
 
     func end(_ client: Forwarder) { flush.end(client) }
+}
+
+/// Removes the shared definitions after a flush, and holds the reply back meanwhile.
+final class IndexRemoval: Sendable {
+    /// The cluster's thread writes it.
+    private let outcome = Mutex<[UInt8]?>(nil)
+
+    /// Nil if there are no definitions.
+    init?(holding reply: ReplyBuffer, since mark: Int, _ client: Forwarder) {
+        guard let host = client.gateway.executor.featureHost, host.hasSharedDefinitions else { return nil }
+        let held = reply.bytes(since: mark).array
+        reply.rewind(to: mark)
+        host.removeSharedDefinitions { [self] error in
+            outcome.withLock { $0 = error.map { Array("-\($0)\r\n".utf8) } ?? held }
+        }
+    }
+
+    /// Returns whether it has written the reply.
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        guard let bytes = outcome.withLock({ $0 }) else {
+            client.wake(at: client.gateway.now + 1)
+            return false
+        }
+        bytes.withBytes(reply.append)
+        return true
+    }
 }

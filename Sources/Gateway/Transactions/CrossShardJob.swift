@@ -19,6 +19,7 @@ final class CrossShardJob: GatewayJob {
     private let transport: StreamTransport
     /// The number of queued commands; nil for a single command.
     private let queuedCount: Int?
+    private var indexRemoval: IndexRemoval?
 
     /// - Parameter hasOwnStreams: whether another job uses the client's streams meanwhile.
     convenience init(_ command: Command, _ words: OwnedArguments, _ client: Forwarder, hasOwnStreams: Bool = false) {
@@ -74,6 +75,7 @@ final class CrossShardJob: GatewayJob {
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        if let indexRemoval { return indexRemoval.advance(client, reply) }
         let (gateway, mark) = (client.gateway, reply.mark)
         if let queuedCount { reply.array(queuedCount) }
         // With an older member, a script runs on one shard, with copies of its declared keys.
@@ -91,7 +93,10 @@ final class CrossShardJob: GatewayJob {
             nodes.forEach(client.noteWrite)
             select(database, client)
             gateway.counters.transactionCount += 1
-            return true
+            if case .scripts(let scripts) = coordinator, scripts.hasEmptiedIndexes {
+                indexRemoval = IndexRemoval(holding: reply, since: mark, client)
+            }
+            return indexRemoval?.advance(client, reply) ?? true
         }
         reply.rewind(to: mark)
         let prefix = queuedCount == nil ? "" : "\(TransactionJob.abortText): "

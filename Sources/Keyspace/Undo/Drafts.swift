@@ -50,6 +50,8 @@ public final class Drafts: @unchecked Sendable {
         store(Draft(keyspace: keyspace), as: StoredKey(key, in: database))
     }
 
+    public func contains(_ key: Key, in database: Int) -> Bool { drafts[StoredKey(key, in: database)] != nil }
+
     public func forEachKey(_ body: (Key, _ database: Int) -> Void) {
         for key in drafts.keys { key.withKey { body($0, key.database) } }
     }

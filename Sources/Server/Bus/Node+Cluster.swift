@@ -17,6 +17,7 @@ extension Node {
     func publish(_ map: SlotMap) {
         // An export cannot pass on a change of several slots. One may have begun just before the directive was set.
         if map.singleShard.allowsCrossSlot, map.hasSlots { _ = slotMigrations.cancelExports() }
+        if let previous = core.conditions.current.slotMap { core.transactions.carryLocks(from: previous, to: map) }
         let previous = core.conditions.change { conditions -> SlotMap? in
             defer { conditions.slotMap = map }
             return conditions.slotMap

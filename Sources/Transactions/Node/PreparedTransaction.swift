@@ -20,6 +20,10 @@ public struct PreparedTransaction: Sendable {
     var byteCount = 0
     /// Set while its script is slow.
     var busyText: String?
+    /// Whether it is a script that has not voted. Its locks outlast a slot map that changes only other slots.
+    var isTentative = false
+    /// The map before `heldUnder`, which a worker may still have.
+    var formerMap: SlotMap?
 
     public init(_ intent: Intent, _ locks: LockSet, heldUnder: SlotMap?, at now: Int64, timeoutMilliseconds: Int) {
         self.intent = intent

@@ -1,8 +1,9 @@
 // The locks of scripts across shards, which grow with each call, and the memory of their drafts.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 extension TransactionTable {
@@ -15,7 +16,8 @@ extension TransactionTable {
     /// them under another slot map.
     func extend(_ id: TransactionID, by added: LockSet, under map: SlotMap, until dueTime: Int64) -> LockResult? {
         state.withLock { state in
-            guard let index = state.prepared.index(forKey: id), state.prepared.values[index].heldUnder === map else {
+            guard let index = state.prepared.index(forKey: id), state.prepared.values[index].allows(added, under: map)
+            else {
                 return nil
             }
             state.prepared.values[index].dueTime = dueTime
@@ -32,6 +34,24 @@ extension TransactionTable {
             context.pinnedKeys.add(1, to: added.hashes)
             return .admitted
         }
+    }
+
+    /// Lets scripts keep their locks under the next slot map, if it leaves their slots alone. Must precede its publication.
+    package func carryLocks(from previous: SlotMap, to next: SlotMap) {
+        guard isActive else { return }
+        state.withLock { state in
+            for (id, prepared) in state.prepared
+            where prepared.isTentative && prepared.heldUnder === previous && prepared.locks.areAlike(in: previous, next)
+            {
+                state.prepared[id]?.heldUnder = next
+                state.prepared[id]?.formerMap = previous
+            }
+        }
+    }
+
+    /// Keeps the keys that are alive at `time` from expiring, while a script has the whole shard.
+    func delayExpiry(from time: Int64, for id: TransactionID) {
+        state.withLock { if $0.prepared[id]?.locks.isEverything == true { context.pinnedKeys.delayExpiry(from: time) } }
     }
 
     func note(byteCount: Int, of id: TransactionID) { state.withLock { $0.prepared[id]?.byteCount = byteCount } }
@@ -52,6 +72,8 @@ extension TransactionTable {
             state.changeBlocker(of: intent.id) { prepared in
                 prepared.intent = intent
                 prepared.busyText = nil
+                prepared.isTentative = false
+                if prepared.locks.isEverything { context.pinnedKeys.delayExpiry(from: nil) }
                 if isLogged { prepared.heldUnder = nil }
             }
         }
@@ -76,5 +98,18 @@ extension TransactionTable.State {
         body(&transaction)
         if transaction.isStuck { stuck.add(transaction) }
         prepared[id] = transaction
+    }
+}
+
+extension PreparedTransaction {
+    fileprivate func allows(_ added: LockSet, under map: SlotMap) -> Bool {
+        guard let heldUnder else { return false }
+        return heldUnder === map || formerMap === map && added.areAlike(in: map, heldUnder)
+    }
+}
+
+extension LockSet {
+    fileprivate func areAlike(in one: SlotMap, _ other: SlotMap) -> Bool {
+        isEverything ? one.treats(0..<slotCount, like: other) : one.treats(slots, like: other)
     }
 }

@@ -155,6 +155,7 @@ public final class TransactionTable: Sendable {
         if prepared.isStuck { state.stuck.remove(prepared) }
         state.lockQueue.release(prepared.locks, at: now)
         context.pinnedKeys.add(-1, to: prepared.locks.hashes)
+        if prepared.locks.isEverything { context.pinnedKeys.delayExpiry(from: nil) }
         return true
     }
 

@@ -50,6 +50,7 @@ final class CallDispatcher {
             keys.append(KeyName(arguments[$0].array, in: $1))
         }
         keys.forEach(plan.learn)
+        var areLocated = false
         while true {
             var (whole, node, spans) = (template, NodeID?.none, false)
             for key in keys {
@@ -61,6 +62,11 @@ final class CallDispatcher {
             if spans, command.routing == .firstReady, let layout = KeyLayout(command, arguments) {
                 try performOnFirstReady(call, layout, output)
                 return nil
+            }
+            // A part of a split call cannot be repeated alone, so during a move, the keys are found first.
+            if spans, !plan.hints.departures.isEmpty, !exchange(&areLocated, with: true) {
+                _ = try callOwners(of: keys) { $1.keys.append(keys[$0]) }
+                continue
             }
             if spans { return try performAcrossShards(call, template, output) }
             do throws(AttemptFailure) {
@@ -103,6 +109,28 @@ final class CallDispatcher {
     }
 
     // MARK: Keys of several shards
+
+    /// Sends each owner of some keys a call that can be repeated, and follows the keys that have moved.
+    ///
+    /// - Parameter add: puts the key with this index into a call.
+    private func callOwners(of keys: [KeyName], _ add: (Int, inout TentativeCall) -> Void) throws(AttemptFailure)
+        -> [CallResult]
+    {
+        while true {
+            var calls: [NodeID: (slot: Int, call: TentativeCall)] = [:]
+            for (index, key) in keys.enumerated() {
+                let (node, isImport) = try plan.place(of: key, channel)
+                add(index, &calls[node, default: (key.slot, TentativeCall())].call)
+                if isImport { calls[node]?.call.subtransaction.imports.append(key) }
+            }
+            do throws(AttemptFailure) {
+                return try channel.call(calls.sorted { $0.key < $1.key }.map { ($0.key, $0.value.slot, $0.value.call) })
+                    .map(\.result)
+            } catch {
+                try follow(error)
+            }
+        }
+    }
 
     /// Tries the keys of LMPOP or its kin one by one, so that none is copied.
     private func performOnFirstReady(_ call: ScriptCall, _ layout: KeyLayout, _ output: ReplyBuffer)
@@ -210,21 +238,13 @@ final class CallDispatcher {
         template.options.insert(.sorts)
         while let missing = try performOnKeys(call, template, output)?.lookups, !missing.isEmpty {
             output.rewind(to: mark)
-            template.lookups += try read(missing)
+            for lookup in missing { plan.learn(lookup.key) }
+            template.lookups += try callOwners(of: missing.map(\.key)) { $1.lookups.append(missing[$0]) }.flatMap(
+                \.lookups
+            )
         }
     }
 
-    private func read(_ lookups: [PatternLookup]) throws(AttemptFailure) -> [PatternLookup] {
-        var calls: [NodeID: TentativeCall] = [:]
-        for lookup in lookups {
-            plan.learn(lookup.key)
-            let (node, isImport) = try plan.place(of: lookup.key, channel)
-            calls[node, default: TentativeCall()].lookups.append(lookup)
-            if isImport { calls[node]?.subtransaction.imports.append(lookup.key) }
-        }
-        let ordered = calls.sorted { $0.key < $1.key }.map { ($0.key, $0.value.lookups.first?.key.slot, $0.value) }
-        return try channel.call(ordered).flatMap(\.result.lookups)
-    }
 }
 
 extension TentativeCall {

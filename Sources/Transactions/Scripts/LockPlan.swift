@@ -13,7 +13,9 @@ final class LockPlan {
     private static let wholeShardConflictCount = 8
 
     var hints = RetryHints()
-    var conflictCount = 0
+    private var conflictCount = 0
+    private var lostMilliseconds: Int64 = 0
+    private var needsWholeShards = false
     /// Whether a call has needed all keys of all shards.
     var coversCluster = false
     private(set) var keys: [KeyName] = []
@@ -22,6 +24,14 @@ final class LockPlan {
         keys.append(key)
         // A loop over a few keys must not fill the memory.
         if keys.count >= 1024, keys.count == keys.capacity { removeDuplicates() }
+    }
+
+    /// A long script has no time for many attempts, so its lost time counts, too.
+    func noteConflict(afterMilliseconds runTime: Int64, of patience: Int64) {
+        conflictCount += 1
+        lostMilliseconds += runTime
+        needsWholeShards =
+            conflictCount >= Self.wholeShardConflictCount || conflictCount > 1 && lostMilliseconds > patience / 10
     }
 
     /// Returns the node of a key, and whether a move has brought the key there before its slot.
@@ -48,7 +58,7 @@ final class LockPlan {
             }
             for shard in channel.topology.shards {
                 let node = try channel.owner(of: shard.firstSlot)
-                guard coversCluster || conflictCount >= Self.wholeShardConflictCount && calls[node] != nil else {
+                guard coversCluster || needsWholeShards && calls[node] != nil else {
                     continue
                 }
                 calls[node, default: (nil, TentativeCall())].call.subtransaction.expectedSlots = shard.slots

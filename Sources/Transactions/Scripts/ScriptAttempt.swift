@@ -27,6 +27,9 @@ final class ScriptAttempt {
     private(set) var lastingReplies: [Int: [UInt8]]
     /// Whether a home has been asked to decide.
     private(set) var isDeciding = false
+    /// When it has got its first locks, in steady milliseconds.
+    private(set) var start: Int64?
+    private(set) var hasEmptiedIndexes = false
     private let setting: Setting
     private let dispatcher: CallDispatcher
     private let output = ReplyBuffer(capacity: 256)
@@ -50,6 +53,7 @@ final class ScriptAttempt {
     func run() throws(AttemptFailure) -> TransactionOutcome {
         try setting.plan.takeLocks(for: setting.request, channel)
         channel.time = setting.shard.unixMicroseconds
+        start = channel.transport.now
         var (database, deferred) = (setting.request.database, [(index: Int, call: ScriptCall)]())
         for (index, (command, words)) in setting.request.commands.enumerated() {
             let call = ScriptCall(Statement(command, words, in: database), version: output.version)
@@ -107,7 +111,13 @@ final class ScriptAttempt {
         call.needsMemory =
             !setting.isOutOfMemory
             && (call.needsMemory || setting.needsMemory && call.statement.command.flags.contains(.write))
+        let (mark, traits) = (output.mark, call.statement.command.traits)
         try dispatcher.perform(call, output)
+        if call.isInScript, traits.contains(.empties),
+            traits.contains(.usesAllDatabases) || call.statement.database == 0, !output.bytes(since: mark).isError
+        {
+            hasEmptiedIndexes = true
+        }
     }
 
     private func runScript(_ statement: Statement) throws(AttemptFailure) {

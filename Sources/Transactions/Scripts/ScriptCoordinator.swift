@@ -15,6 +15,9 @@ package final class ScriptCoordinator {
     private var lastingReplies: [Int: [UInt8]] = [:]
     private var backoff: Backoff
     private var nextTime = Int64.min
+    private var lastRunMilliseconds: Int64 = 0
+    /// Whether a script has emptied database 0, which on one server also removes the indexes.
+    package private(set) var hasEmptiedIndexes = false
 
     package init(
         _ request: TransactionRequest,
@@ -83,7 +86,10 @@ package final class ScriptCoordinator {
             timeoutMilliseconds: backoff.stepTimeoutMilliseconds
         )
         let attempt = ScriptAttempt(setting, channel, lastingReplies: lastingReplies)
-        fiber.prepare { [unowned self] in result = Result(catching: attempt.run) }
+        fiber.prepare { [unowned self] in
+            result = Result(catching: attempt.run)
+            if case .failure(.final) = result { channel.endBusyState() }
+        }
         running = (attempt, fiber)
         return running
     }
@@ -92,6 +98,8 @@ package final class ScriptCoordinator {
         guard let (attempt, fiber) = running.take() else { return nil }
         setting.context.scripts.giveBack(fiber)
         lastingReplies = attempt.lastingReplies
+        lastRunMilliseconds = attempt.start.map { attempt.channel.transport.now - $0 } ?? 0
+        hasEmptiedIndexes = attempt.hasEmptiedIndexes
         if case .failure = result { attempt.channel.abort() }
         return result.take()
     }
@@ -135,7 +143,7 @@ package final class ScriptCoordinator {
     {
         let (plan, context) = (setting.plan, setting.context)
         switch answer {
-        case .conflict: plan.conflictCount += 1
+        case .conflict: plan.noteConflict(afterMilliseconds: lastRunMilliseconds, of: context.patienceMilliseconds)
         case .term(let term): context.terms[node] = term
         case .unknown: backoff.extendStepTimeout()
         case .departed(let keys, let target): for key in keys { plan.hints.departures[key] = target }

@@ -187,6 +187,14 @@ final class StepChannel {
     /// Frees the keys. The home has not decided, and never will.
     func abort() { for shard in shards { transport.send(.abort(id, isAnswered: false), to: shard.node) } }
 
+    /// Like `abort`, but waits a moment for the shards of a slow script, so that its client's next command gets no BUSY.
+    /// No step may follow.
+    func endBusyState() {
+        guard busyText != nil, !isCancelled else { return }
+        deadline = transport.now + renewalMilliseconds
+        _ = try? exchange(shards.map { ($0.node, .abort(id, isAnswered: true)) })
+    }
+
     private var renewalMilliseconds: Int64 { Int64(timeoutMilliseconds / 4) }
 
     private func renewLocks() {

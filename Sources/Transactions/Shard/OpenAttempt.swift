@@ -41,26 +41,27 @@ final class OpenAttempt {
         locks.filter(hashes: { !hashes.contains($0) }, slots: { !wholeSlots.contains($0) }, everything: !coversShard)
     }
 
-    /// Notes that the attempt has got the locks of `work`, and removes those of the new keys that have expired.
-    func didLock(_ work: ShardWork, _ shard: ShardAccess) {
+    /// Notes that the attempt has got the locks of `work`, and removes those of its keys that have expired at `time`.
+    ///
+    /// - Returns: false if a key that was alive at that time has expired before it got its lock.
+    func didLock(_ work: ShardWork, at time: Int64, _ shard: ShardAccess) -> Bool {
         hashes.formUnion(work.locks.hashes)
         wholeSlots.formUnion(work.locks.wholeSlots)
         coversShard = coversShard || work.locks.isEverything
         partitions.formUnion(work.partitions)
-        for name in work.keys where add(name) && !shard.removeIfExpired(name, drafts) {
-            let removal = ShardCommand(
-                index: 0,
-                database: name.database,
-                words: OwnedArguments([Array("DEL".utf8), name.bytes])
-            )
-            expiries.append(CallEffects.Change(command: removal, readers: .all))
+        var isConsistent = true
+        for name in work.keys {
+            if add(name), shard.mayHaveExpired(name, since: time) { isConsistent = false }
+            guard !shard.removeIfExpired(name, at: time, drafts) else { continue }
+            expiries.append(CallEffects.Change(command: ShardCommand(removing: name), readers: .all))
         }
+        return isConsistent
     }
 
     /// Returns the keys with drafts in some slots. A command may use them without naming them, as TS.ADD does.
-    func companions(in slots: [Int]) -> [KeyName] {
+    func companions(in slots: [Int], _ shard: ShardAccess) -> [KeyName] {
         var names: [KeyName] = []
-        if !slots.isEmpty {
+        if !slots.isEmpty, shard.partitions.mayHaveCompanions {
             drafts.forEachKey { if slots.contains($0.slot) { names.append(KeyName($0.bytes.array, in: $1)) } }
         }
         for name in names { _ = add(name) }
@@ -91,5 +92,11 @@ final class OpenAttempt {
         for held in messages {
             recordedByteCount += held.publication.channel.count + held.publication.message.count + 96
         }
+    }
+}
+
+extension ShardCommand {
+    init(removing key: KeyName) {
+        self.init(index: 0, database: key.database, words: OwnedArguments([Array("DEL".utf8), key.bytes]))
     }
 }

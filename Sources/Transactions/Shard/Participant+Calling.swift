@@ -51,6 +51,9 @@ extension Participant {
         let open = try requireAttempt(of: step)
         let work = try ShardWork(call, session, shard, sourceSlots: open.drafts.sourceSlots)
         let changes = try shard.find(call.changes, for: session)
+        guard call.lookups.isEmpty || shard.mayReadAllKeys(session) else {
+            return .refused("ERR BY and GET options of SORT denied due to insufficient ACL permissions.")
+        }
         let map = try admit(work, adding: changes.isEmpty ? [] : .write)
         if call.options.contains(.needsMemory), shard.isOutOfMemory { return .outOfMemory }
         try checkCursor(of: work, by: map)
@@ -63,7 +66,7 @@ extension Participant {
         shard.withContext(context) {
             let messages = shard.withDrafts(
                 open.drafts,
-                of: work.keys + open.companions(in: work.locks.wholeSlots),
+                of: work.keys + open.companions(in: work.locks.wholeSlots, shard),
                 foreignKeys: hasCopies ? Set(call.subtransaction.transfers.map(\.key)) : [],
                 takeEffect: { open.record($1, in: $0, for: call.readers) },
                 { outcome = Result { () throws(StepError) in try run(work, changes, of: call, step.id) } }
@@ -71,7 +74,7 @@ extension Participant {
             open.record(messages ?? [])
         }
         // The intent must name the companions that the call has changed.
-        _ = open.companions(in: work.locks.wholeSlots)
+        _ = open.companions(in: work.locks.wholeSlots, shard)
         table.note(byteCount: open.byteCount, of: open.id)
         guard open.byteCount <= shard.scriptByteLimit || !call.options.contains(.isLimited) else {
             return .refused(
@@ -93,7 +96,7 @@ extension Participant {
         throws(StepError)
     {
         if open.callCount == 0 {
-            let prepared = PreparedTransaction(
+            var prepared = PreparedTransaction(
                 // The vote replaces this empty intent.
                 Intent(of: open, as: ParticipantID(part: 0, slot: 0), homeSlot: 0, time: 0),
                 work.locks,
@@ -101,13 +104,18 @@ extension Participant {
                 at: shard.now,
                 timeoutMilliseconds: step.timeoutMilliseconds
             )
+            prepared.isTentative = true
             try require(table.prepare(prepared, for: session.sessionAddress, waits: waits), waits: waits)
             attempt = step.id
             shard.confirmConditions()
         } else {
             try extendLocks(by: open.lacking(work.locks), step, under: map)
         }
-        open.didLock(work, shard)
+        let time = step.time / 1000
+        let isConsistent = open.didLock(work, at: time, shard)
+        if open.coversShard { table.delayExpiry(from: time, for: step.id) }
+        // The next attempt takes its time after it has locked the key.
+        guard isConsistent || waits || open.coversShard else { throw .answer(.conflict) }
     }
 
     /// Throws unless the attempt has kept its locks all the time, and gets the added ones.
@@ -123,6 +131,13 @@ extension Participant {
     {
         var result = CallResult()
         let (subtransaction, hasCopies) = (call.subtransaction, call.options.contains(.hasCopies))
+        // A lock keeps its key alive, also if an earlier call has given it an expiry in the past.
+        for removal in try shard.find(
+            work.keys.filter(shard.hasExpired).map(ShardCommand.init(removing:)),
+            for: session
+        ) {
+            shard.apply(removal, isQuiet: true)
+        }
         if !hasCopies, !subtransaction.transfers.isEmpty {
             result.copies.byteCount = byteCount(of: subtransaction.transfers.filter { $0.need == .value }.map(\.key))
             // Otherwise the entry node tries this shard as the place of the command.
