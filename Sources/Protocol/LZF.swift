@@ -73,6 +73,53 @@ public func withDecompressedLZF<Result: ~Copyable>(
     }
 }
 
+/// Decompresses `block`, which must expand to exactly `byteCount` bytes, in pieces of at most a megabyte.
+///
+/// - Parameter body: gets each piece, and the part of the block that it comes from.
+public func decompressLZF(_ block: Bytes, byteCount: Int, inPieces body: (_ piece: Bytes, _ input: Bytes) -> Void)
+    throws(LZFError)
+{
+    let limit = min(byteCount, 1 << 20)
+    try unsafe withScratch(byteCount: farthest + limit) { (base) throws(LZFError) in
+        // The scratch begins with the earlier output that references can reach.
+        var (rest, keptCount, missingCount) = (block, 0, byteCount)
+        while !rest.isEmpty || missingCount > 0 {
+            let (input, count) = firstRuns(of: rest, expandingToAtMost: min(limit, missingCount))
+            guard count > 0 else { throw .wrongByteCount(expected: byteCount) }
+            let end = keptCount + count
+            var output = unsafe BoundedOutput(
+                base: base.assumingMemoryBound(to: UInt8.self),
+                capacity: end,
+                count: keptCount
+            )
+            try decompress(input, into: &output)
+            unsafe body(Bytes(base: base + keptCount, count: count), input)
+            keptCount = min(end, farthest)
+            unsafe base.copyMemory(from: base + end - keptCount, byteCount: keptCount)
+            rest = rest[input.count..<rest.count]
+            missingCount -= count
+        }
+    }
+}
+
+/// Returns complete runs, and the number of bytes to which they expand.
+private func firstRuns(of block: Bytes, expandingToAtMost limit: Int) -> (runs: Bytes, byteCount: Int) {
+    var (offset, byteCount) = (0, 0)
+    while offset + 1 < block.count {
+        let control = Int(block[offset])
+        let (size, length) =
+            switch control >> 5 {
+            case 0: (control + 2, control + 1)
+            case 7: (3, 9 + Int(block[offset + 1]))
+            case let bits: (2, bits + 2)
+            }
+        guard offset + size <= block.count, byteCount + length <= limit else { break }
+        offset += size
+        byteCount += length
+    }
+    return (block[0..<offset], byteCount)
+}
+
 private func compress(_ bytes: Bytes, into output: inout BoundedOutput) -> Bool {
     // A short input gets a small table, because clearing a large one would take longer than the compression.
     switch bytes.count {
@@ -189,11 +236,12 @@ private func decompress(_ block: Bytes, into result: inout BoundedOutput) throws
 private struct BoundedOutput {
     private let base: UnsafeMutablePointer<UInt8>
     let capacity: Int
-    private(set) var count = 0
+    private(set) var count: Int
 
-    init(base: UnsafeMutablePointer<UInt8>, capacity: Int) {
+    init(base: UnsafeMutablePointer<UInt8>, capacity: Int, count: Int = 0) {
         unsafe self.base = base
         self.capacity = capacity
+        self.count = count
     }
 
     /// Appends a byte. Like all `put` functions, returns false if the capacity is too small.

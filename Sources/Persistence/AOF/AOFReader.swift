@@ -52,7 +52,8 @@ public final class AOFReader {
     private var readEnd = 0
     private var scanner = AOFScanner()
     private var search = AOFBlockSearch()
-    private var hasBlocks = false
+    /// Whether a block has begun. Only Apus writes blocks.
+    public private(set) var hasBlocks = false
     private var isInsideTransaction = false
     private let arguments = ArgumentVector(capacity: 16)
 

@@ -107,6 +107,18 @@ public enum DumpPayload {
         }
     }
 
+    /// Whether the value in `payload` has one of some types of modules. It is not decoded.
+    package static func holds(_ payload: Bytes, oneOf types: [any StoredValue.Type]) -> Bool {
+        !payload.isEmpty && payload[0] == RDBOpcode.moduleValue
+            && RDBDecoder(payload, version: .redis7, from: 1).boxedType(numbered: payload[0], among: types) != nil
+    }
+
+    /// A number that is equal for the payloads of one type and encoding. For a module, it is the id.
+    package static func typeNumber(of payload: Bytes) -> UInt64 {
+        var decoder = RDBDecoder(payload, version: .redis7, from: 1)
+        return payload[0] == RDBOpcode.moduleValue ? (try? decoder.readLength()) ?? 0 : UInt64(payload[0])
+    }
+
     /// Returns the sources in a payload of FUNCTION DUMP.
     public static func decodeLibraries(_ payload: Bytes, _ rules: RDBReadingRules) throws(DumpError) -> [[UInt8]] {
         let (content, version) = try checkFooter(of: payload, rules)

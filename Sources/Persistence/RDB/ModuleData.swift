@@ -11,12 +11,17 @@ public struct ModuleData: Sendable {
     public let encoding: Int
     /// The numbers and strings of the module, without the end mark.
     public let fields: [UInt8]
+    /// Whether the module expects the data after the keys. Only the mark says so, because Redis reads them at any place.
+    public var followsKeys = false
 
     public init(name: String, encoding: Int, fields: [UInt8]) {
         self.name = name
         self.encoding = encoding
         self.fields = fields
     }
+
+    /// Whether the data are only the count 0, which two modules of Redis Stack save even if nobody has used them.
+    var isPlaceholder: Bool { ["graphdata", "GearsType"].contains(name) && (fields.isEmpty || fields == [2, 0]) }
 
     /// - Parameter end: the offset after the end mark.
     init(from decoder: inout RDBDecoder, until end: Int) throws(RDBError) {
@@ -36,7 +41,7 @@ extension RDBFileEncoder {
     public mutating func write(_ data: ModuleData) {
         encoder.write(byte: RDBOpcode.moduleData)
         encoder.write(length: idOfModule(named: data.name, encoding: UInt64(data.encoding)))
-        encoder.write(moduleNumber: 1)
+        encoder.write(moduleNumber: data.followsKeys ? 2 : 1)
         data.fields.withBytes { encoder.write(raw: $0) }
         encoder.write(length: 0)
     }

@@ -2,6 +2,7 @@
 // not be copied before it is decoded.
 
 internal import ApusProtocol
+internal import Glibc
 
 /// A block of bytes that only grows at its end, up to its capacity.
 ///
@@ -17,6 +18,8 @@ final class RDBBlock: @unchecked Sendable {
 
     /// The usual capacity. It is large enough that most keys fit into one block, and small enough to be freed soon.
     static let usualCapacity = 256 << 10
+    /// From this size on, the memory of an item is freed piece by piece while the item is copied.
+    static let largeByteCount = 4 << 20
 
     init(capacity: Int) {
         unsafe base = .allocate(byteCount: capacity, alignment: 8)
@@ -47,5 +50,30 @@ final class RDBBlock: @unchecked Sendable {
         precondition(written <= limit, "more bytes were written than the limit allows")
         count += max(0, written)
         return written
+    }
+}
+
+extension RDBBlock {
+    /// Lends bytes of a block piece by piece, and discards each piece.
+    @unsafe
+    static func drain(_ bytes: Bytes, into body: (Bytes) -> Void) {
+        for start in stride(from: 0, to: bytes.count, by: largeByteCount) {
+            let piece = bytes[start..<min(bytes.count, start + largeByteCount)]
+            body(piece)
+            unsafe discard(piece)
+        }
+    }
+
+    /// Returns the whole pages among these bytes of a block to the kernel. Nobody may read the bytes afterwards.
+    @unsafe
+    static func discard(_ bytes: Bytes) {
+        let page = Int(getpagesize())
+        let head = unsafe -Int(bitPattern: bytes.base) & (page - 1)
+        guard bytes.count - head >= page else { return }
+        unsafe madvise(
+            UnsafeMutableRawPointer(mutating: bytes.base) + head,
+            (bytes.count - head) & -page,
+            MADV_DONTNEED
+        )
     }
 }

@@ -14,6 +14,8 @@ public struct RDBDecoder {
     public private(set) var offset: Int
     /// The version of the fields of the module's value that is being read.
     public internal(set) var moduleEncoding = 0
+    /// Whether the bytes are in an `RDBBlock`, and nobody reads them after this decoder.
+    var mayDiscardBytes = false
 
     /// The maximum ratio of decompressed to compressed bytes: three compressed bytes give at most 264.
     private static let greatestExpansion = 88
@@ -111,6 +113,18 @@ public struct RDBDecoder {
         } catch {
             throw .brokenCompression(error, offset: start)
         }
+    }
+
+    /// Reads a string in any encoding, but does not decompress it yet.
+    mutating func readLongString() throws(RDBError) -> RDBLongString {
+        let start = offset
+        guard offset < bytes.count, bytes[offset] == LengthForm.special | StringForm.compressed.rawValue else {
+            let string = try readString()
+            return RDBLongString(count: string.count, content: .plain(string), mayDiscardBytes: mayDiscardBytes)
+        }
+        offset += 1
+        let (block, count) = try readCompressedBlock(from: start)
+        return RDBLongString(count: count, content: .compressed(block, offset: start), mayDiscardBytes: mayDiscardBytes)
     }
 
     /// Reads the header of a string and returns the size of its encoded content. The content need not have arrived yet.

@@ -17,6 +17,8 @@ public enum RDBError: Error, Equatable {
     case brokenCollection(offset: Int)
     case emptyCollection(offset: Int)
     case unknownModuleItem(UInt64, offset: Int)
+    /// A value cannot be loaded for this reason.
+    case invalidValue(String, offset: Int)
 }
 
 extension RDBError: CustomStringConvertible {
@@ -27,7 +29,7 @@ extension RDBError: CustomStringConvertible {
         case .truncated(let offset, _), .unknownType(_, let offset), .unknownLengthForm(_, let offset),
             .unknownStringForm(_, let offset), .stringInPlaceOfLength(let offset), .lengthTooLarge(_, let offset),
             .brokenCompression(_, let offset), .bytesLeft(_, let offset), .brokenCollection(let offset),
-            .emptyCollection(let offset), .unknownModuleItem(_, let offset):
+            .emptyCollection(let offset), .unknownModuleItem(_, let offset), .invalidValue(_, let offset):
             offset
         }
     }
@@ -44,6 +46,7 @@ extension RDBError: CustomStringConvertible {
         case .brokenCompression(let error, _): "a compressed string is invalid (\(error))"
         case .bytesLeft(let count, _): "\(count) unexpected bytes follow the value"
         case .brokenCollection: "the collection is inconsistent"
+        case .invalidValue(let reason, _): reason
         case .emptyCollection: "the collection is empty"
         case .unknownModuleItem(let kind, _): "the kind \(kind) of module data is unknown, 0 to 5 are valid"
         }

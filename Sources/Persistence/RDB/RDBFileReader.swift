@@ -96,7 +96,11 @@ public final class RDBFileReader {
         sum(until: itemStart)
         let unread = block.bytes[itemStart..<block.count]
         let larger = RDBBlock(capacity: max(RDBBlock.usualCapacity, unread.count * 2, unread.count + count))
-        larger.append(unread)
+        if unread.count < RDBBlock.largeByteCount {
+            larger.append(unread)
+        } else {
+            unsafe RDBBlock.drain(unread, into: larger.append)
+        }
         block = larger
         blockPosition += itemStart
         offset -= itemStart
@@ -131,6 +135,8 @@ public final class RDBFileReader {
             case .items:
                 guard try skipItem() else { return nil }
                 let item = try readItem()
+                // The thread that decodes a large value discards its bytes.
+                if offset - itemStart >= RDBBlock.largeByteCount { sum(until: offset) }
                 itemStart = offset
                 if let item { return item }
             case .checksum: return try readChecksum()
@@ -201,6 +207,7 @@ public final class RDBFileReader {
             throw failure(.data(error), at: error.offset)
         }
         if case .moduleData(let data) = item, !rules.moduleNames.contains(data.name) {
+            guard !data.isPlaceholder else { return nil }
             item = .skippedModule(name: data.name, key: nil)
         }
         guard case .skippedModule(let name, _) = item, !rules.skipsModuleData else { return item }

@@ -56,6 +56,8 @@ public struct RDBKey: Sendable {
     /// The type of the value; nil for a boxed one.
     public var type: RDBType? { if case .builtIn(let type) = valueType { type } else { nil } }
 
+    public var isOfModule: Bool { valueType.number == RDBOpcode.moduleValue }
+
     /// The size of the value in the file.
     public var byteCount: Int { value.count }
 
@@ -87,7 +89,13 @@ public struct RDBKey: Sendable {
     ///   - databaseCount: the databases that may have keys; nil for all.
     ///   - isStaged: whether to store the key in a staged database, which clients do not see until it replaces the
     ///     current one.
-    public func load(into keyspace: Keyspace, databaseCount: Int? = nil, isStaged: Bool = false) throws(RDBFileError)
+    ///   - isLastUse: whether the encoded value may be freed while it is decoded. It cannot be decoded again then.
+    public func load(
+        into keyspace: Keyspace,
+        databaseCount: Int? = nil,
+        isStaged: Bool = false,
+        isLastUse: Bool = false
+    ) throws(RDBFileError)
         -> Loading
     {
         let count = databaseCount ?? keyspace.databaseCount
@@ -98,7 +106,7 @@ public struct RDBKey: Sendable {
         return try withName { (name) throws(RDBFileError) in
             let key = keyspace.key(name)
             guard !keyspace.contains(key, in: database, writing: true) else { return .duplicate }
-            guard let entry = try decode(name, in: keyspace) else { return .empty }
+            guard let entry = try decode(name, in: keyspace, isLastUse: isLastUse) else { return .empty }
             keyspace.attachNew(entry, as: key, in: database)
             keyspace.report(.key(key, database: database, .loaded))
             return .done
@@ -111,9 +119,12 @@ public struct RDBKey: Sendable {
     }
 
     /// Returns nil for a collection without elements.
-    private func decode(_ name: Bytes, in keyspace: Keyspace) throws(RDBFileError) -> DetachedEntry? {
+    private func decode(_ name: Bytes, in keyspace: Keyspace, isLastUse: Bool = false) throws(RDBFileError)
+        -> DetachedEntry?
+    {
         do throws(RDBError) {
             var decoder = RDBDecoder(block[value], version: version)
+            decoder.mayDiscardBytes = isLastUse && value.count >= RDBBlock.largeByteCount
             let entry = try decoder.readValue(of: valueType, key: name, expiry: expiry, in: keyspace)
             guard decoder.isAtEnd else {
                 throw .bytesLeft(value.count - decoder.offset, offset: decoder.offset)

@@ -84,7 +84,7 @@ struct RDBItemDecoder {
         defer { (expiry, access, producers) = (nil, nil, nil) }
         let text = try decoder.readString()
         guard let type = decoder.valueType(numbered: number, among: valueTypes) else {
-            return .skippedModule(name: moduleName(try decoder.readLength()), key: text.array)
+            return .skippedModule(name: valueTypes.name(ofUnreadableModule: try decoder.readLength()), key: text.array)
         }
         let name: RDBKey.Name =
             switch text {

@@ -84,6 +84,12 @@ extension [any StoredValue.Type] {
     }
 
     func type(ofModule id: UInt64) -> Element? { first { $0.format.reads(module: id) } }
+
+    /// The name of a module's type that cannot be read. It has the encoding if others of the type can be read.
+    func name(ofUnreadableModule id: UInt64) -> String {
+        let isKnown = contains { $0.format.moduleID.map { $0 >> 10 } == id >> 10 }
+        return moduleName(id) + (isKnown ? " in encoding \(id & 1023)" : "")
+    }
 }
 
 extension RDBEncoder {
@@ -147,8 +153,12 @@ extension RDBDecoder {
     }
 
     public mutating func readModuleNumber(in range: ClosedRange<Int>) throws(RDBError) -> Int {
-        guard let number = Int(exactly: try readModuleNumber()), range.contains(number) else {
-            throw .brokenCollection(offset: offset)
+        let found = try readModuleNumber()
+        guard let number = Int(exactly: found), range.contains(number) else {
+            throw .invalidValue(
+                "the number \(found) is not from \(range.lowerBound) to \(range.upperBound)",
+                offset: offset
+            )
         }
         return number
     }
@@ -161,6 +171,12 @@ extension RDBDecoder {
     public mutating func readModuleString() throws(RDBError) -> RDBString {
         try read(.string)
         return try readString()
+    }
+
+    /// Like `readModuleString`, for a string that may have gigabytes.
+    public mutating func readLongModuleString() throws(RDBError) -> RDBLongString {
+        try read(.string)
+        return try readLongString()
     }
 
     private mutating func read(_ field: ModuleField) throws(RDBError) {
