@@ -97,7 +97,7 @@ extension Directive {
                     + "With `compatible-version 8.8`, the default is 14."
             ),
         Directive("rdb-skip-module-data", \.skipsModuleData, .boolean)
-            .meaning("Skips the keys of modules when a file is loaded, instead of refusing the file."),
+            .meaning("Skips the keys and indexes of modules that cannot be loaded, instead of refusing the file."),
         .ignored("sanitize-dump-payload", .word("no", "yes", "clients"), "no"),
         Directive("stop-writes-on-bgsave-error", \.stopsWritesAfterFailedSave, .boolean)
             .meaning("Refuses writes after a failed save, until a save succeeds."),

@@ -60,6 +60,8 @@ package final class Storage: @unchecked Sendable {
     package let loading = Mutex(LoadingStatus())
     /// Whether checksums of payloads and files are ignored (DEBUG SET-SKIP-CHECKSUM-VALIDATION).
     package let skipsChecksums = Atomic<Bool>(false)
+    /// Whether Redis has been a primary of these data. Replicas pass its commands on unchanged, so snapshots tell this.
+    package let mayReplicateRedis = Atomic<Bool>(false)
 
     package init(
         _ core: Core,

@@ -43,6 +43,10 @@ public protocol CallHost: AnyObject {
     /// Whether the command comes from a primary or a file. Its origin has checked and run it, and may have rewritten it
     /// into a form that clients cannot send.
     var isReplaying: Bool { get }
+    /// Whether a replayed command may come from Redis. It then has the meaning that it has there.
+    ///
+    /// Apus records only forms that mean the same to both, but version 1.1.0 did not.
+    var isReplayingRedis: Bool { get }
     /// The rules by which RESTORE accepts payloads.
     var payloadRules: RDBReadingRules { get }
     /// The RDB version in which DUMP and MIGRATE write payloads.
@@ -64,6 +68,7 @@ extension CallHost {
     public func presence(ofSlot slot: Int) -> SlotPresence { .served }
     public var isInScript: Bool { false }
     public var isReplaying: Bool { false }
+    public var isReplayingRedis: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public var payloadVersion: RDBVersion { .redis7 }
     public func roomForMoved(_ key: Key) -> Int? { nil }

@@ -36,8 +36,15 @@ extension Executor {
         get { frame.origin }
         set {
             frame.origin = newValue
+            frame.isFromRedis = false
             adopted.invalidate()  // The conditions depend on it.
         }
+    }
+
+    /// Setting the `origin` resets it.
+    public var isReplayingRedis: Bool {
+        get { frame.isFromRedis }
+        set { frame.isFromRedis = newValue }
     }
 
     /// Whether the running commands do not come from a client.

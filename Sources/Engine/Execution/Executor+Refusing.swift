@@ -38,6 +38,7 @@ extension Executor {
     func refuse(_ command: Command, _ session: Session, _ text: String) -> Interruption? {
         meter.countRefusal(of: command.index)
         noteReplyWithoutData(to: command)
+        if isReplaying, !command.runsTransaction { logger.noteFailedChange((name: command.name, reply: "-" + text)) }
         if session.replyMode == .forbidden {
             session.lastCommand = command
             host.log("== CRITICAL == This master is sending an error to its replica: '\(text)'", isWarning: true)
@@ -119,7 +120,13 @@ extension Executor {
         }
         let introduction = shown.isEmpty && followsRedis88 ? "" : ", with args beginning with: "
         let text = quoted(arguments[0], limit: 128) + introduction.utf8 + shown
-        return refuse(session) { reply in text.withBytes { reply.error("ERR unknown command ", quoting: $0) } }
+        return refuse(session) { reply in
+            let mark = reply.mark
+            text.withBytes { reply.error("ERR unknown command ", quoting: $0) }
+            guard isReplaying else { return }
+            let name = arguments[0][0..<min(arguments[0].count, 64)].array.filter { (0x21...0x7E).contains($0) }
+            logger.noteFailedChange((name: name.text.lowercased(), reply: reply.bytes(since: mark).text))
+        }
     }
 }
 

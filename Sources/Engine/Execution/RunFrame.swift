@@ -14,6 +14,8 @@ struct RunFrame {
     /// The session whose commands are running.
     private(set) var session: Session?
     var origin = CommandOrigin.client
+    /// Whether the commands of the `origin` may come from Redis.
+    var isFromRedis = false
     /// Whether the commands of a transaction or of a script are running.
     private(set) var isInTransaction = false
     private(set) var isInScript = false

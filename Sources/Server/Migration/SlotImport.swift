@@ -29,6 +29,8 @@ package final class SlotImport {
     var ownershipRequestTime: Int64 = 0
     /// The offset of the change log after the source's last change.
     var keysEnd: Int64 = 0
+    /// Whether the source may be Redis.
+    var usesProtocolOfRedis = false
 
     init(_ migration: SlotMigration) { (self.migration, map) = (migration, SlotMap(importing: migration.slots)) }
 }

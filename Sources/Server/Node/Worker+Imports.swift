@@ -63,6 +63,7 @@ extension Worker {
             connection.transport.close()
         }
         beginImport(migration, on: client.id)
+        client.slotImport?.usesProtocolOfRedis = true
     }
 
     /// Runs commands of the source.
@@ -75,6 +76,7 @@ extension Worker {
         let (hadKeys, changeCount) = (current.migration.progress.memory.keys == .present, executor.call.changeCount)
         if !hadKeys { node.slotMigrations.noteKeys(.possible, of: current.migration) }
         executor.origin = .slotImport(current.map)
+        executor.isReplayingRedis = current.usesProtocolOfRedis
         let errorCount = executor.errorCount
         let result = executor.run(client, input)
         // Empty slots move to a full node, too.

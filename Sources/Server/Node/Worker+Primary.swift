@@ -84,6 +84,7 @@ extension Worker {
         _ input: Bytes
     ) -> (consumed: Int, interruption: Interruption?) {
         executor.origin = .primary
+        executor.isReplayingRedis = node.storage.mayReplicateRedis.load(ordering: .relaxed)
         defer { executor.origin = .client }
         node.storage.appendOnlyFile.holdChanges()
         defer { node.storage.appendOnlyFile.releaseChanges() }

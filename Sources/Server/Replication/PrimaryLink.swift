@@ -207,8 +207,10 @@ final class PrimaryLink: Sendable {
             _ = try connection.ask(["REPLCONF", "ip-address", configuration.replicaAnnouncedHost])
         }
         _ = try connection.ask(["REPLCONF", "capa", "eof", "capa", "psync2"])
-        // Valkey then sends the newest RDB version that this server reads. Older servers refuse the option.
-        _ = try connection.ask(["REPLCONF", "version", Product.snapshotReaderVersion])
+        // Valkey then sends the newest RDB version that this server reads. Redis refuses the option.
+        if try connection.ask(["REPLCONF", "version", Product.snapshotReaderVersion]) != "+OK" {
+            replication.storage.mayReplicateRedis.store(true, ordering: .relaxed)
+        }
         // With this node's id, the primary can ask this replica to take over its slots.
         if let id = core.conditions.current.slotMap?.ownID {
             _ = try connection.ask(["REPLCONF", "set-cluster-node-id", id.description])

@@ -29,6 +29,7 @@ package final class KeyLoader {
     private let backlogByteCount: Int
     private var batches: [Batch]
     private var delayedKeyCount = 0
+    private var hasRedisHistory = true
     private var skippedModules: Set<String> = []
     /// The database that is being read, and its number of keys in the file divided by the number of partitions.
     private var expected = (database: 0, keyCount: 0)
@@ -57,6 +58,9 @@ package final class KeyLoader {
         case .moduleData(let data): try add(data)
         case .fact(let name, let value) where name.text == RDBFileEncoder.cacheFact:
             for state in storage.core.featureStates { state.load(cache: value) }
+        case .fact(let name, _) where name.text == DumpHeader.apusVersion: hasRedisHistory = false
+        case .fact(let name, _) where name.text == DumpHeader.redisHistory: hasRedisHistory = true
+        case .end: storage.mayReplicateRedis.store(hasRedisHistory, ordering: .relaxed)
         case .database(let database): expected = (database, 0)
         case .sizes(let keyCount, _): expected.keyCount = keyCount / batches.count
         case .fact(let name, let value) where name.text == "used-mem":
@@ -197,7 +201,8 @@ extension Storage {
                     if index % KeyBatch.capacity == 0 {
                         prefetch(keys[index...].prefix(KeyBatch.capacity), names, keyspace, isStaged: isStaged)
                     }
-                    switch try key.load(into: keyspace, databaseCount: usableCount, isStaged: isStaged) {
+                    switch try load(key, into: keyspace, databaseCount: usableCount, isStaged: isStaged) {
+                    case nil: break
                     case .done: tally.keyCount += 1
                     case .duplicate: tally.duplicateCount += 1
                     case .empty:
@@ -211,6 +216,21 @@ extension Storage {
         }
         loading.withLock { $0.keys.add(tally) }
         if let failure { throw failure }
+    }
+
+    /// Returns nil if the value of a module cannot be loaded, and `rdb-skip-module-data` is on.
+    private func load(_ key: RDBKey, into keyspace: Keyspace, databaseCount: Int, isStaged: Bool) throws(RDBFileError)
+        -> RDBKey.Loading?
+    {
+        do {
+            return try key.load(into: keyspace, databaseCount: databaseCount, isStaged: isStaged, isLastUse: true)
+        } catch {
+            guard case .data(let reason) = error.reason, key.isOfModule, configuration.current.skipsModuleData else {
+                throw error
+            }
+            log.warning("Skipping the key \(log.userData(key.withName { $0.text })): \(reason) of its value")
+            return nil
+        }
     }
 
     /// Prefetches the buckets of the next keys, so that the waits for memory overlap. All keys of a batch usually have the

@@ -13,6 +13,7 @@ final class LogReplay: @unchecked Sendable {
     /// The name of the file, for errors.
     private let file: String
     private let commands = ReplyBuffer()
+    private var areFromRedis = false
     private let tasks: LoadingTasks<LoadingFailure>
 
     private static let batchByteCount = 64 << 10
@@ -23,7 +24,11 @@ final class LogReplay: @unchecked Sendable {
         session = host.makeReplaySession()
     }
 
-    func add(_ arguments: Arguments) throws(LoadingFailure) {
+    func add(_ arguments: Arguments, isFromRedis: Bool) throws(LoadingFailure) {
+        if isFromRedis != areFromRedis {
+            try pass()
+            areFromRedis = isFromRedis
+        }
         guard arguments.count > 0, core.table.command(recordedAs: arguments) != nil else {
             let name = arguments.count > 0 ? arguments[0].text : ""
             throw .text("Unknown command '\(name)' reading the append only file \(file)")
@@ -44,11 +49,14 @@ final class LogReplay: @unchecked Sendable {
         guard !commands.isEmpty else { return }
         let batch = commands.unsent.array
         commands.clear()
-        try tasks.run(on: 0) { [self] (executor) throws(LoadingFailure) in try run(batch, executor) }
+        try tasks.run(on: 0) { [self, areFromRedis] (executor) throws(LoadingFailure) in
+            try run(batch, isFromRedis: areFromRedis, executor)
+        }
     }
 
-    private func run(_ batch: [UInt8], _ executor: Executor) throws(LoadingFailure) {
+    private func run(_ batch: [UInt8], isFromRedis: Bool, _ executor: Executor) throws(LoadingFailure) {
         executor.origin = .file
+        executor.isReplayingRedis = isFromRedis
         defer { executor.origin = .client }
         try batch.withBytes { (commands) throws(LoadingFailure) in
             var offset = 0

@@ -229,7 +229,7 @@ extension Storage {
                 case .command(let arguments):
                     if let loader = keys { try storing(path, loader.finish) }
                     keys = nil
-                    try replay.add(arguments)
+                    try replay.add(arguments, isFromRedis: !reader.hasBlocks)
                     position = nil
                 case .logOffset(let offset): logOffset = offset
                 case .position(let noted): position = noted

@@ -8,6 +8,7 @@ internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
 internal import ApusTransactions
+internal import Synchronization
 
 /// The auxiliary fields (`facts`) and other metadata of an RDB file. They are collected when the snapshot begins.
 struct DumpHeader: Sendable {
@@ -15,6 +16,10 @@ struct DumpHeader: Sendable {
 
     /// The name of the auxiliary fields that tell replicas which keys to hide.
     static let slotImport = "slot-import"
+    /// The AUX field that only files of Apus have.
+    static let apusVersion = "apus-ver"
+    /// The AUX field for `Storage.mayReplicateRedis`. It follows the version.
+    static let redisHistory = "apus-redis-history"
 
     let facts: [(name: String, value: String)]
     let version: RDBVersion
@@ -41,8 +46,9 @@ struct DumpHeader: Sendable {
         let used = keyspaces.reduce(0) { $0 + $1.usedBytes }
         var facts = [
             ("redis-ver", Product.dumpWriterVersion), ("redis-bits", "64"), ("ctime", "\(call.now / 1000)"),
-            ("used-mem", "\(used)"), ("apus-ver", Product.version),
+            ("used-mem", "\(used)"), (Self.apusVersion, Product.version),
         ]
+        if storage.mayReplicateRedis.load(ordering: .relaxed) { facts.append((Self.redisHistory, "1")) }
         // After a restart, replicas can continue from here.
         let log = storage.changeLog
         if let history = log.resumePosition.history, hasPosition, !isBase, call.executor.seesExactOffset {
