@@ -124,16 +124,20 @@ struct PagedBytes: @unchecked Sendable {
 }
 
 extension PagedBytes {
-    init(_ string: RDBString) {
+    init(_ string: RDBLongString) throws(RDBError) {
         self.init(count: string.count)
-        string.withBytes { replace(at: 0, with: $0) }
+        var offset = 0
+        try string.forEachPiece { piece in
+            replace(at: offset, with: piece)
+            offset += piece.count
+        }
     }
 
     /// Reads a string of a module, which must have `count` bytes.
     init(count: Double, from decoder: inout RDBDecoder) throws(RDBError) {
-        let string = try decoder.readModuleString()
+        let string = try decoder.readLongModuleString()
         guard Double(string.count) == count else { throw .brokenCollection(offset: decoder.offset) }
-        self.init(string)
+        try self.init(string)
     }
 
     /// Several pieces are not compressed, because that would need them in one block.

@@ -22,6 +22,8 @@ typealias SizeCheck = (Double) throws(CommandError) -> Int
 enum Limit {
     /// For one layer or table, whatever the directives say.
     static let byteCount = 1 << 36
+    /// For the rows of a sketch, whose numbers are the seeds of their hash functions.
+    static let depths = 1...Int(UInt32.max)
     /// For counts of items, so that sums of them cannot overflow.
     static let itemCounts = 0...1 << 61
 }
@@ -87,6 +89,14 @@ extension Call {
         reply.ok()
     }
 
+    /// Throws if a client passes a limit that Redis does not have.
+    func require(_ number: Int, atMost limit: Int, _ refusal: StaticString) throws(CommandError) {
+        guard number <= limit || host.isReplaying else { throw .text(refusal) }
+    }
+
+    /// Redis also reads hexadecimal numbers, and passes them on.
+    func number(_ text: Bytes) -> Double? { parseDouble(text, allowsHexadecimal: host.isReplaying) }
+
     /// Returns a size if there is room for it. A replica must take what its primary has taken.
     func checkedSize(_ byteCount: Double) throws(CommandError) -> Int {
         let limit = host.isReplaying ? Limit.byteCount : 8 * min(longestString, Limit.byteCount / 8)
@@ -95,6 +105,23 @@ extension Call {
         }
         guard executor.hasRoom(for: Int(byteCount)) else { throw .text("OOM The value would not fit into maxmemory") }
         return Int(byteCount)
+    }
+}
+
+/// Redis reads the options of filters loosely, and passes them on as it got them.
+extension OptionReader {
+    /// Takes a keyword. In a replay, its first letters are enough.
+    mutating func take(_ keyword: StaticString, orPrefix prefix: String, _ call: Call) -> Bool {
+        if take(keyword) { return true }
+        guard call.host.isReplaying, next?.text.uppercased().hasPrefix(prefix) == true else { return false }
+        skip()
+        return true
+    }
+
+    /// Refuses an unknown word of a client. In a replay, it passes the word.
+    mutating func skipUnknown(_ call: Call, orThrow error: CommandError) throws(CommandError) {
+        guard call.host.isReplaying else { throw error }
+        skip()
     }
 }
 

@@ -8,8 +8,8 @@ internal import ApusPersistence
 internal import ApusProtocol
 
 struct CountMin {
-    /// Each command visits all rows.
-    static let depths = 1...2048
+    /// For clients, because each command visits all rows.
+    static let greatestDepth = 2048
 
     let width: Int
     let depth: Int
@@ -81,8 +81,8 @@ extension CountMin: Sketch {
 
     init(from decoder: inout RDBDecoder) throws(RDBError) {
         width = try decoder.readModuleNumber(in: 1...Limit.byteCount)
-        depth = try decoder.readModuleNumber(in: Self.depths)
+        depth = try decoder.readModuleNumber(in: Limit.depths)
         total = Int64(clamping: try decoder.readModuleNumber())
-        counters = try PagedBytes(count: Double(4 * width * depth), from: &decoder)
+        counters = try PagedBytes(count: 4 * Double(width) * Double(depth), from: &decoder)
     }
 }

@@ -19,9 +19,10 @@ enum CountMinCommands {
             var options = OptionReader(call, from: 2)
             let width = try options.integer(in: 1...Int64.max, orThrow: .text("CMS: invalid width"))
             let depth = try options.integer(
-                in: 1...Int64(CountMin.depths.upperBound),
+                in: 1...Int64(Limit.depths.upperBound),
                 orThrow: .text("CMS: invalid depth")
             )
+            try call.require(depth, atMost: CountMin.greatestDepth, "CMS: invalid depth, the limit is 2,048")
             try create(width: Double(width), depth: depth, call)
         },
         .writing(
@@ -31,10 +32,10 @@ enum CountMinCommands {
             "<error:double> <probability:double>",
             in: group
         ) { call throws(CommandError) in
-            guard let error = parseDouble(call.arguments[2]), error > 0, error < 1 else {
+            guard let error = call.number(call.arguments[2]), error > 0, error < 1 else {
                 throw .text("CMS: invalid overestimation value")
             }
-            guard let probability = parseDouble(call.arguments[3]), probability > 0, probability < 1 else {
+            guard let probability = call.number(call.arguments[3]), probability > 0, probability < 1 else {
                 throw .text("CMS: invalid prob value")
             }
             try create(width: (2 / error).rounded(.up), depth: max(1, Int((-log2(probability)).rounded(.up))), call)

@@ -22,8 +22,8 @@ struct TopK {
         fileprivate(set) var count: UInt32 = 0
     }
 
-    /// Each addition visits all rows, and may visit all leaders.
-    static let (lengths, depths) = (1...100_000, 1...2048)
+    /// For clients, because each addition visits all rows, and may visit all leaders.
+    static let (greatestLength, greatestDepth) = (100_000, 2048)
 
     let width: Int
     let depth: Int
@@ -160,9 +160,9 @@ extension TopK: Sketch {
     init(from decoder: inout RDBDecoder) throws(RDBError) {
         let length = try decoder.readModuleNumber(in: 1...Int(UInt32.max))
         width = try decoder.readModuleNumber(in: 1...Limit.byteCount)
-        depth = try decoder.readModuleNumber(in: Self.depths)
+        depth = try decoder.readModuleNumber(in: Limit.depths)
         decay = try decoder.readModuleDouble()
-        cells = try PagedBytes(count: Double(8 * width * depth), from: &decoder)
+        cells = try PagedBytes(count: 8 * Double(width) * Double(depth), from: &decoder)
         let entries = try decoder.readModuleString().array
         guard decay > 0, decay <= 1, entries.count == length * Self.entryByteCount else {
             throw .brokenCollection(offset: decoder.offset)

@@ -68,11 +68,13 @@ enum TopKCommands {
     @Sendable private static func reserve(_ call: Call) throws(CommandError) {
         guard call.arguments.count == 3 || call.arguments.count == 6 else { throw .wrongArity }
         var (options, width, depth, decay) = (OptionReader(call, from: 2), 8, 7, 0.9)
-        let length = try options.integer(in: 1...Int64(TopK.lengths.upperBound), orThrow: .text("TopK: invalid k"))
+        let length = try options.integer(in: 1...Int64(UInt32.max), orThrow: .text("TopK: invalid k"))
+        try call.require(length, atMost: TopK.greatestLength, "TopK: invalid k, the limit is 100,000")
         if !options.isAtEnd {
             width = try options.integer(in: 1...Int64(UInt32.max), orThrow: .text("TopK: invalid width"))
-            depth = try options.integer(in: 1...Int64(TopK.depths.upperBound), orThrow: .text("TopK: invalid depth"))
-            decay = parseDouble(call.arguments[5]) ?? 0
+            depth = try options.integer(in: 1...Int64(Limit.depths.upperBound), orThrow: .text("TopK: invalid depth"))
+            try call.require(depth, atMost: TopK.greatestDepth, "TopK: invalid depth, the limit is 2,048")
+            decay = call.number(call.arguments[5]) ?? 0
             guard decay > 0, decay <= 1 else { throw .text("TopK: invalid decay value. must be '<= 1' & '> 0'") }
         }
         try call.create("topk.reserve") { () throws(CommandError) in
@@ -91,7 +93,7 @@ enum TopKCommands {
             while: amounts.contains
         )
         // With a decay near 1, each unit of an increment may lower a count.
-        let extraWork = box.value.decay > 0.99 ? Int(given.reduce(0, +)) * box.value.depth : 0
+        let extraWork = box.value.decay > 0.99 ? Int(given.reduce(0, +)) * min(box.value.depth, TopK.greatestDepth) : 0
         try call.prepareToVisit(given.count * box.value.work + extraWork)
         reply.array(min(given.count + 1, itemCount))
         if !given.isEmpty {

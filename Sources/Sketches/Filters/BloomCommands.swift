@@ -20,7 +20,7 @@ enum BloomCommands {
         init(_ call: Call) {
             let defaults = call.executor.typeDefaults
             capacity = defaults.bloomCapacity
-            errorRate = defaults.bloomErrorRate
+            errorRate = min(defaults.bloomErrorRate, greatestErrorRate)
             expansion = defaults.bloomExpansion
         }
 
@@ -38,6 +38,7 @@ enum BloomCommands {
     }
 
     private static let group = Command.Group("bf", category: "bloom")
+    private static let greatestErrorRate = 0.25
     private static let expansions = 0...Int64(BloomFilter.expansions.upperBound)
 
     static let all: [Command] = [
@@ -129,15 +130,16 @@ enum BloomCommands {
         },
     ]
 
-    private static func errorRate(_ text: Bytes) throws(CommandError) -> Double {
-        guard let rate = parseDouble(text) else { throw .text("ERR bad error rate") }
+    private static func errorRate(_ text: Bytes, _ call: Call) throws(CommandError) -> Double {
+        guard let rate = call.number(text) else { throw .text("ERR bad error rate") }
         guard rate > 0, rate < 1 else { throw .text("ERR (0 < error rate range < 1) ") }
-        return rate
+        // Redis lowers a high rate. Apus 1.1.0 did not, and its files keep their meaning.
+        return call.host.isReplaying && !call.host.isReplayingRedis ? rate : min(rate, greatestErrorRate)
     }
 
     @Sendable private static func reserve(_ call: Call) throws(CommandError) {
         var (settings, options, hasExpansion) = (Settings(call), OptionReader(call, from: 4), false)
-        settings.errorRate = try errorRate(call.arguments[2])
+        settings.errorRate = try errorRate(call.arguments[2], call)
         settings.capacity = try call.integer(
             3,
             in: 1...Int64.max,
@@ -151,7 +153,7 @@ enum BloomCommands {
                 settings.expansion = try options.integer(in: expansions, orThrow: .text("ERR bad expansion"))
                 hasExpansion = settings.expansion > 0
             } else {
-                throw .syntax
+                try options.skipUnknown(call, orThrow: .syntax)
             }
         }
         guard !(settings.isFixed && hasExpansion) else { throw .text("Nonscaling filters cannot expand") }
@@ -160,16 +162,16 @@ enum BloomCommands {
 
     @Sendable private static func insert(_ call: Call) throws(CommandError) {
         var (settings, options, creates) = (Settings(call), OptionReader(call, from: 2), true)
-        while !options.take("ITEMS") {
-            if options.take("CAPACITY") {
+        while !options.take("ITEMS", orPrefix: "I", call) {
+            if options.take("CAPACITY", orPrefix: "C", call) {
                 settings.capacity = try options.integer(in: 1...Int64.max, orThrow: .text("Bad capacity"))
-            } else if options.take("ERROR") {
-                settings.errorRate = try errorRate(try options.word(orThrow: .wrongArity))
-            } else if options.take("EXPANSION") {
+            } else if options.take("ERROR", orPrefix: "ER", call) {
+                settings.errorRate = try errorRate(try options.word(orThrow: .wrongArity), call)
+            } else if options.take("EXPANSION", orPrefix: "E", call) {
                 settings.expansion = try options.integer(in: expansions, orThrow: .text("Bad expansion"))
-            } else if options.take("NOCREATE") {
+            } else if options.take("NOCREATE", orPrefix: "NOC", call) {
                 creates = false
-            } else if options.take("NONSCALING") {
+            } else if options.take("NONSCALING", orPrefix: "N", call) {
                 settings.isFixed = true
             } else {
                 throw options.isAtEnd ? .wrongArity : .text("Unknown argument received")
@@ -188,6 +190,10 @@ enum BloomCommands {
             result = Result { () throws(CommandError) in
                 try filter.add(BloomFilter.hash(of: call.arguments[2]), call.checkedSize)
             }
+        }
+        // Redis passes the command on even if a full filter has refused it.
+        if case .failure = result, call.host.isReplaying, box.value.expansion == nil {
+            return call.reply.boolean(false)
         }
         let isNew = try result.get()
         if found == nil { call.propagate("BF.ADD", key, call.arguments[2]) }

@@ -276,9 +276,9 @@ extension BloomFilter: MembershipFilter {
                 bitCount: try decoder.readModuleNumber(in: 0...Int.max),
                 exponent: try decoder.readModuleNumber(in: 0...62)
             )
-            let string = try decoder.readModuleString()
+            let string = try decoder.readLongModuleString()
             guard shape.isValid(byteCount: string.count) else { throw .brokenCollection(offset: decoder.offset) }
-            append(Layer(shape, PagedBytes(string), itemCount: try decoder.readModuleNumber(in: Limit.itemCounts)))
+            append(Layer(shape, try PagedBytes(string), itemCount: try decoder.readModuleNumber(in: Limit.itemCounts)))
         }
     }
 }

@@ -143,8 +143,13 @@ enum CuckooCommands {
             try options.integer(in: Int64(range.lowerBound)...Int64(range.upperBound), orThrow: .text(error))
         }
         settings.capacity = Int(try call.integer(2, orThrow: .text("Bad capacity")))
-        while !options.isAtEnd {
-            if options.take("BUCKETSIZE") {
+        var seen: Set<String> = []
+        while let option = options.next {
+            // Of two equal options, the first counts.
+            if !seen.insert(option.text.uppercased()).inserted {
+                options.skip()
+                options.skip()
+            } else if options.take("BUCKETSIZE") {
                 settings.bucketSize = try number(in: CuckooFilter.bucketSizes, "ERR BUCKETSIZE must be from 1 to 255")
             } else if options.take("MAXITERATIONS") {
                 settings.iterationLimit = try number(
@@ -154,7 +159,7 @@ enum CuckooCommands {
             } else if options.take("EXPANSION") {
                 settings.expansion = try number(in: CuckooFilter.expansions, "ERR EXPANSION must be from 0 to 32768")
             } else {
-                throw .syntax
+                try options.skipUnknown(call, orThrow: .syntax)
             }
         }
         try call.create("cf.reserve") { () throws(CommandError) in try settings.filter(for: call.key(1), call) }
@@ -180,10 +185,10 @@ enum CuckooCommands {
         ) {
             call throws(CommandError) in
             var (settings, options, creates) = (Settings(call), OptionReader(call, from: 2), true)
-            while !options.take("ITEMS") {
-                if options.take("CAPACITY") {
+            while !options.take("ITEMS", orPrefix: "I", call) {
+                if options.take("CAPACITY", orPrefix: "C", call) {
                     settings.capacity = try options.integer(in: 1...Int64.max, orThrow: .text("Bad capacity"))
-                } else if options.take("NOCREATE") {
+                } else if options.take("NOCREATE", orPrefix: "N", call) {
                     creates = false
                 } else {
                     throw options.isAtEnd ? .wrongArity : .text("Unknown argument received")
@@ -218,7 +223,8 @@ enum CuckooCommands {
         let layerLimit = call.host.isReplaying ? .max : call.executor.typeDefaults.cuckooLayerLimit
         var (outcomes, added) = ([Outcome](), [Int]())
         // Each refusal has tried all moves, so a full filter ends the attempts of a long command.
-        var refusalsLeft = 1 + (1 << 22) / (box.value.iterationLimit * box.value.bucketSize)
+        var refusalsLeft =
+            call.host.isReplaying ? Int.max : 1 + (1 << 22) / (box.value.iterationLimit * box.value.bucketSize)
         call.keyspace(of: key).change(box) { filter in
             outcomes = (start..<arguments.count).map { index in
                 let hash = CuckooFilter.hash(of: arguments[index])

@@ -7,6 +7,9 @@ internal import ApusProtocol
 enum DigestCommands {
     private static let group = Command.Group("tdigest")
     private static let usualCompression = 100
+    private static let greatestCompression = 100_000
+    /// Doubles count exactly up to here.
+    private static let greatestExactWeight = 1 << 53
 
     static let all: [Command] = [
         .writing(
@@ -17,7 +20,7 @@ enum DigestCommands {
             in: group
         ) { call throws(CommandError) in
             var options = OptionReader(call, from: 2)
-            let compression = try compression(&options) ?? usualCompression
+            let compression = try compression(&options, call) ?? usualCompression
             guard options.isAtEnd else { throw .wrongArity }
             try call.create("tdigest.create") { TDigest(compression: compression) }
         },
@@ -81,7 +84,7 @@ enum DigestCommands {
             guard cuts[0] < cuts[1] else {
                 throw .text("ERR T-Digest: low_cut_percentile should be lower than high_cut_percentile")
             }
-            call.reply.double(digest.mean(from: cuts[0], to: cuts[1]))
+            call.reply.double(digest.compressed.mean(from: cuts[0], to: cuts[1]))
         },
         .reading("tdigest.info", "Returns the figures of a t-digest.", arity: .exactly(2), in: group, isFast: true) {
             call throws(CommandError) in
@@ -102,7 +105,7 @@ enum DigestCommands {
 
         func numbers(_ call: Call) throws(CommandError) -> [Double] {
             try (2..<call.arguments.count).map { index throws(CommandError) in
-                switch (self, parseDouble(call.arguments[index])) {
+                switch (self, call.number(call.arguments[index])) {
                 case (.rank, _):
                     return Double(
                         try call.integer(
@@ -121,14 +124,17 @@ enum DigestCommands {
         }
     }
 
-    private static func compression(_ options: inout OptionReader) throws(CommandError) -> Int? {
+    private static func compression(_ options: inout OptionReader, _ call: Call) throws(CommandError) -> Int? {
         guard options.take("COMPRESSION") else { return nil }
-        let error = CommandError.text("ERR T-Digest: compression parameter needs to be an integer from 1 to 100000")
-        return try options.integer(in: 1...Int64(TDigest.compressions.upperBound), orThrow: error)
+        let refusal: StaticString = "ERR T-Digest: compression parameter needs to be an integer from 1 to 100000"
+        let compression = try options.integer(in: 1...Int64(TDigest.compressions.upperBound), orThrow: .text(refusal))
+        try call.require(compression, atMost: greatestCompression, refusal)
+        return compression
     }
 
-    private static func check(weight: Int) throws(CommandError) {
-        guard weight <= TDigest.greatestWeight else { throw .text("ERR T-Digest: overflow detected") }
+    private static func check(weight: Int, _ call: Call) throws(CommandError) {
+        let limit = call.host.isReplaying ? TDigest.greatestWeight : greatestExactWeight
+        guard weight <= limit else { throw .text("ERR T-Digest: overflow detected") }
     }
 
     @Sendable private static func add(_ call: Call) throws(CommandError) {
@@ -138,7 +144,7 @@ enum DigestCommands {
         guard numbers.allSatisfy(\.isFinite) else {
             throw .text("ERR T-Digest: val parameter needs to be a finite number")
         }
-        try check(weight: box.value.weight + numbers.count)
+        try check(weight: box.value.weight + numbers.count, call)
         call.change(box, of: call.key(1), .module("tdigest.add")) { $0.add(numbers) }
         call.reply.ok()
     }
@@ -152,12 +158,12 @@ enum DigestCommands {
         guard count <= call.arguments.count - 3 else { throw .wrongArity }
         var (options, wanted, overrides) = (OptionReader(call, from: 3 + count), Int?.none, false)
         while !options.isAtEnd {
-            if let given = try compression(&options) {
+            if let given = try compression(&options, call) {
                 wanted = given
             } else if options.take("OVERRIDE") {
                 overrides = true
             } else {
-                throw .text("ERR T-Digest: wrong keyword")
+                try options.skipUnknown(call, orThrow: .text("ERR T-Digest: wrong keyword"))
             }
         }
         let key = call.key(1)
@@ -169,7 +175,7 @@ enum DigestCommands {
         try call.prepareToVisit(sources.reduce(0) { $0 + $1.centroids.count })
         var merged = TDigest(compression: wanted ?? kept?.compression ?? sources.reduce(1) { max($0, $1.compression) })
         for source in (kept.map { [$0] } ?? []) + sources {
-            try check(weight: merged.weight + source.weight)
+            try check(weight: merged.weight + source.weight, call)
             merged.add(source)
         }
         call.change(box ?? call.makeBox(key, merged), of: key, .module("tdigest.merge")) { $0 = merged }
@@ -186,7 +192,7 @@ enum DigestCommands {
         return .reading(name, summary, arity: .atLeast(3), syntax, in: group) { call throws(CommandError) in
             let digest = try call.sketch(TDigest.self).value
             try call.prepareToVisit(call.arguments.count + digest.centroids.count / 4)
-            let (numbers, distribution) = (try question.numbers(call), Distribution(digest))
+            let (numbers, distribution) = (try question.numbers(call), Distribution(digest.compressed))
             call.reply.array(numbers.count)
             for number in numbers { answer(digest, distribution, number, call.reply) }
         }

@@ -1,7 +1,7 @@
 // A t-digest: the distribution of numbers as centroids, which are small near the ends. Source: Dunning, Ertl 2019.
 //
-// A new number becomes a centroid at its place in the order, and neighbours are joined when there are too many. So there
-// is no buffer that a read or a save would have to merge, and all copies of a value stay equal.
+// A new number becomes a centroid at its place in the order, and neighbours are joined when there are too many. So no
+// read or save changes a value, and all copies of it stay equal.
 //
 //     in RDB files   compression, least, greatest, capacity, centroids, 0, compressions, weight, 0, the means, the weights
 
@@ -17,9 +17,9 @@ struct TDigest {
         var weight: Int
     }
 
-    static let compressions = 1...100_000
-    /// Doubles count exactly up to here.
-    static let greatestWeight = 1 << 53
+    static let compressions = 1...1 << 32
+    /// The sum of two weights does not overflow.
+    static let greatestWeight = Int.max / 2
 
     let compression: Int
     /// In the order of their means.
@@ -32,6 +32,13 @@ struct TDigest {
     init(compression: Int) { self.compression = compression }
 
     var capacity: Int { 6 * compression + 10 }
+
+    /// The form for estimates. Single numbers between large centroids would make these look much narrower than they are.
+    var compressed: TDigest {
+        var copy = self
+        if centroids.count > 1 { copy.compress() }
+        return copy
+    }
 
     mutating func add(_ numbers: [Double]) {
         let sorted = numbers.sorted()
@@ -129,24 +136,28 @@ extension TDigest: Sketch {
     }
 
     init(from decoder: inout RDBDecoder) throws(RDBError) {
-        guard let compression = Int(exactly: try decoder.readModuleDouble()), (1...1 << 32).contains(compression) else {
+        guard let compression = Int(exactly: try decoder.readModuleDouble()), Self.compressions.contains(compression)
+        else {
             throw .brokenCollection(offset: decoder.offset)
         }
         self.compression = compression
         let (low, high, _) = (
             try decoder.readModuleDouble(), try decoder.readModuleDouble(), try decoder.readModuleNumber()
         )
-        let (count, _) = (try decoder.readModuleNumber(), try decoder.readModuleNumber(in: 0...0))
+        let (count, _) = (try decoder.readModuleNumber(), try decoder.readModuleNumber(in: 0...1))
         compressionCount = try decoder.readModuleNumber(in: Limit.itemCounts)
-        _ = (try decoder.readModuleDouble(), try decoder.readModuleDouble())
-        for _ in 0..<count { centroids.append(Centroid(mean: try decoder.readModuleDouble(), weight: 0)) }
-        for index in centroids.indices {
-            guard let own = Int(exactly: try decoder.readModuleDouble()), own > 0, own <= Self.greatestWeight - weight,
-                centroids[index].mean.isFinite
-            else { throw .brokenCollection(offset: decoder.offset) }
-            centroids[index].weight = own
-            weight += own
+        let total = try Self.readWeight(&decoder, after: 0) + Self.readWeight(&decoder, after: 0)
+        for _ in 0..<count {
+            // In Redis, the mean of numbers near both ends of the doubles overflows.
+            let mean = try decoder.readModuleDouble()
+            centroids.append(Centroid(mean: mean.isFinite ? mean : centroids.last?.mean ?? low, weight: 0))
         }
+        for index in centroids.indices {
+            centroids[index].weight = try Self.readWeight(&decoder, after: weight)
+            weight += centroids[index].weight
+        }
+        centroids.removeAll { $0.weight == 0 }
+        if total == weight + 1, total <= Self.greatestWeight { addUnsavedNumber(least: low, greatest: high) }
         // Rounding in Redis may have moved a mean past its neighbour.
         centroids.sort { $0.mean < $1.mean }
         if let first = centroids.first, let last = centroids.last {
@@ -154,5 +165,27 @@ extension TDigest: Sketch {
             greatest = max(high, last.mean)
         }
         guard isOrdered else { throw .brokenCollection(offset: decoder.offset) }
+    }
+
+    private static func readWeight(_ decoder: inout RDBDecoder, after sum: Int) throws(RDBError) -> Int {
+        guard let weight = Int(exactly: try decoder.readModuleDouble()), (0...greatestWeight - sum).contains(weight)
+        else {
+            throw .invalidValue(
+                "the weights of a t-digest must be whole numbers with a sum below 2^62",
+                offset: decoder.offset
+            )
+        }
+        return weight
+    }
+
+    /// Redis saves a digest of one number without its centroid. If it has loaded such a digest and added to it, the number
+    /// is known only if it is still the least or the greatest.
+    private mutating func addUnsavedNumber(least: Double, greatest: Double) {
+        let mean =
+            if centroids.first?.mean != least { least } else if centroids.last?.mean != greatest { greatest } else {
+                centroids[centroids.count / 2].mean
+            }
+        centroids.append(Centroid(mean: mean, weight: 1))
+        weight += 1
     }
 }
