@@ -71,6 +71,14 @@ struct SampleChunk {
         count += 1
     }
 
+    mutating func append(contentsOf later: SampleChunk) {
+        words.reserveCapacity(words.count + later.words.count + 3)
+        _ = later.forEach { sample in
+            append(sample)
+            return true
+        }
+    }
+
     /// The sample must have the time of the last one.
     mutating func replaceLast(by sample: Sample) {
         guard count > 1 else { return self = SampleChunk(sample, isCompressed: isCompressed) }

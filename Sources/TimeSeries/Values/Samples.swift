@@ -103,15 +103,55 @@ struct Samples {
         }
         var range = indices(of: times)
         if range.isEmpty, new.isEmpty { return }
+        if range.isEmpty, new.count == 1, fillGap(before: range.lowerBound, with: new[0]) { return }
         // Samples between two chunks join the later one.
         if range.isEmpty { range = range.lowerBound..<range.lowerBound + 1 }
         let head = chunks[range.lowerBound].samples
         let tail = range.count == 1 ? head : chunks[range.upperBound - 1].samples
-        let all = head.prefix { $0.time < times.lowerBound } + new + tail.drop { $0.time <= times.upperBound }
+        let earlier = Array(head.prefix { $0.time < times.lowerBound })
+        let later = new + tail.drop { $0.time <= times.upperBound }
+        // A wide gap that is being filled from its end gets to lie between two chunks.
+        if !new.isEmpty, later.count > Self.shortLength, let before = earlier.last,
+            later[0].time - before.time > later[Self.shortLength].time - later[0].time
+        {
+            return replaceChunks(range, by: encoded(earlier, chunkLength: nil) + encoded(later, chunkLength: nil))
+        }
+        let all = earlier + later
         var rebuilt = encoded(all, chunkLength: nil)
         // Equal halves leave room for further late samples.
         if rebuilt.count > 1 { rebuilt = encoded(all, chunkLength: (all.count - 1) / rebuilt.count + 1) }
         replaceChunks(range, by: rebuilt)
+    }
+
+    /// A chunk of so many samples is quickly encoded again.
+    private static var shortLength: Int { 24 }
+
+    /// Adds a sample just before a chunk, as when samples arrive newest first. Only a short chunk is encoded again for it.
+    /// Returns false if the gap has too little room to be worth a chunk of its own.
+    private mutating func fillGap(before index: Int, with sample: Sample) -> Bool {
+        var chunk = SampleChunk(sample, isCompressed: isCompressed)
+        if chunks[index].count < Self.shortLength, !chunks[index].isFull(at: chunkByteCount) {
+            chunk.append(contentsOf: chunks[index])
+            replaceChunks(index..<index + 1, by: [chunk])
+            return true
+        }
+        let room = index == 0 ? .max : sample.time - chunks[index - 1].last.time
+        guard room / Self.shortLength >= chunks[index].first.time - sample.time else { return false }
+        joinChunks(from: index)
+        replaceChunks(index..<index, by: [chunk])
+        return true
+    }
+
+    /// Joins chunks of about equal length, like the carries of a binary counter. So a sample is encoded only a few times.
+    private mutating func joinChunks(from index: Int) {
+        while index + 1 < chunks.count, 2 * chunks[index].count > chunks[index + 1].count,
+            chunks[index].bitCount + chunks[index + 1].bitCount <= 8 * chunkByteCount
+        {
+            var joined = chunks[index]
+            joined.append(contentsOf: chunks[index + 1])
+            joined.fit()
+            replaceChunks(index..<index + 2, by: [joined])
+        }
     }
 
     private func encoded(_ samples: [Sample], chunkLength: Int?) -> [SampleChunk] {
