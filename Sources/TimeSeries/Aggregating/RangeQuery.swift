@@ -154,7 +154,8 @@ struct RangeParser {
         )
         let duration = try options.integer(in: .min ... .max, orThrow: bad)
         let functions = names.compactMap { Array($0).withBytes(AggregateFunction.init(name:)) }
-        guard functions.count == names.count, names.count <= functionLimit else {
+        guard names.count <= functionLimit else { throw .text("ERR TSDB: a query has at most 16 aggregation types") }
+        guard functions.count == names.count else {
             throw .text("ERR TSDB: Unknown aggregation type")
         }
         guard duration > 0 else { throw .text("ERR TSDB: bucketDuration must be greater than zero") }

@@ -46,7 +46,7 @@ enum RuleCommands {
         let alignment =
             options.isAtEnd
             ? 0 : try options.integer(in: 0...Int64.max, orThrow: .text("ERR TSDB: Couldn't parse alignTimestamp"))
-        guard options.isAtEnd, aggregation.functions.count == 1 else { throw .syntax }
+        guard options.isAtEnd || call.host.isReplaying, aggregation.functions.count == 1 else { throw .syntax }
         let (from, to) = (call.key(1), call.key(2))
         guard from.bytes.order(to.bytes) != 0 else {
             throw .text("ERR TSDB: the source key and destination key should be different")
@@ -64,7 +64,9 @@ enum RuleCommands {
             throw .text("ERR TSDB: the destination key already has a dst rule")
         }
         let kept = zip(source.value.rules, try ofSource.writableDestinations()).filter { $0.1 != nil }.map(\.0)
-        guard kept.count < ruleLimit else { throw .text("ERR TSDB: a series has at most 256 rules") }
+        guard kept.count < ruleLimit || call.host.isReplaying else {
+            throw .text("ERR TSDB: a series has at most 256 rules")
+        }
         // A renamed destination of this source may still have the name of the new one.
         var name = to.bytes.array
         while kept.contains(where: { $0.destination == name }) { name.append(UInt8(ascii: "'")) }

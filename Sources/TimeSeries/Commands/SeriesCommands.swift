@@ -121,11 +121,12 @@ enum SeriesCommands {
             ("chunkSize", series.chunkByteCount),
         ])
         for word in [
-            "chunkType", samples.isCompressed ? "compressed" : "uncompressed", "duplicatePolicy", series.policy.name,
-            "labels",
+            "chunkType", samples.isCompressed ? "compressed" : "uncompressed", "duplicatePolicy",
         ] {
             reply.simple(word)
         }
+        if let policy = series.policy { reply.simple(policy.name) } else { reply.null() }
+        reply.simple("labels")
         reply.labels(series.labels.map { ($0.name, $0.value) })
         reply.simple("sourceKey")
         if let source { reply.bulk(source.key) } else { reply.null() }

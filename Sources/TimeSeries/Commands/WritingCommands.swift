@@ -78,22 +78,26 @@ enum WritingCommands {
     }
 
     @Sendable private static func alter(_ call: Call) throws(CommandError) {
-        let (key, options) = (call.key(1), try SeriesOptions(call, from: 2))
+        let isOfVersion11 = call.host.isReplaying && !call.host.isReplayingRedis
+        let (key, options) = (call.key(1), try SeriesOptions(call, from: 2, isOfVersion11: isOfVersion11))
         let box = try call.series(call.lookUp(key))
         guard
             call.host.isReplaying
-                || options.isCompressed ?? box.value.samples.isCompressed == box.value.samples.isCompressed
+                || !options.changesEncoding || options.isCompressed == box.value.samples.isCompressed
         else {
             throw .text("ERR TSDB: the encoding of a series cannot be changed")
         }
         call.change(box, of: key, .series("ts.alter"), options.apply)
+        options.propagate("TS.ALTER", key, box.value, call)
         call.reply.ok()
     }
 
     @inline(__always)
-    private static func value(_ text: Bytes) throws(CommandError) -> Double {
-        if let value = parseDouble(text), value.isFinite { return value }
-        guard text.isWord("nan" as StaticString) else { throw .text("ERR TSDB: invalid value") }
+    private static func value(_ text: Bytes, _ call: Call) throws(CommandError) -> Double {
+        if let value = parseDouble(text), value.isFinite || call.host.isReplaying { return value }
+        guard ["nan", "-nan", "+nan"].contains(where: { text.isWord($0 as StaticString) }) else {
+            throw .text("ERR TSDB: invalid value")
+        }
         return .nan
     }
 
@@ -107,7 +111,7 @@ enum WritingCommands {
 
     @Sendable private static func add(_ call: Call) throws(CommandError) {
         let (key, arguments) = (call.key(1), call.arguments)
-        let sample = Sample(time: try call.time(arguments[2]), value: try value(arguments[3]))
+        let sample = Sample(time: try call.time(arguments[2]), value: try value(arguments[3], call))
         let options = arguments.count > 4 ? try SeriesOptions(call, from: 4) : nil
         let box = try find(key, call) ?? (options ?? SeriesOptions()).create(key, call)
         call.reply.integer(try store(sample, options?.policyOfSample, in: box, of: key, .series("ts.add"), call))
@@ -115,33 +119,48 @@ enum WritingCommands {
 
     @Sendable private static func addSeveral(_ call: Call) throws(CommandError) {
         guard call.arguments.count % 3 == 1 else { throw .wrongArity }
+        var (start, failure) = (call.reply.mark, CommandError?.none)
         call.reply.array(call.arguments.count / 3)
         for index in stride(from: 1, to: call.arguments.count, by: 3) {
             do throws(CommandError) {
                 let (key, arguments) = (call.key(index), call.arguments)
-                let sample = Sample(time: try call.time(arguments[index + 1]), value: try value(arguments[index + 2]))
+                let sample = Sample(
+                    time: try call.time(arguments[index + 1]),
+                    value: try value(arguments[index + 2], call)
+                )
                 guard let box = try find(key, call) else { throw notASeries }
                 call.reply.integer(try store(sample, nil, in: box, of: key, .series("ts.add"), call))
             } catch {
                 call.reply.error(error.message ?? "ERR")
+                failure = error
             }
         }
+        // A primary passes on only the samples that it has stored.
+        guard let failure, call.host.isReplaying else { return }
+        call.reply.rewind(to: start)
+        throw failure
     }
 
     private static func increasing(_ name: String, _ summary: String, sign: Double) -> Command {
         command(name, summary, .atLeast(3), "<amount:double> [TIMESTAMP <time>] " + SeriesOptions.syntax) {
             call throws(CommandError) in
-            guard let amount = parseDouble(call.arguments[2]), amount.isFinite else {
+            let isReplaying = call.host.isReplaying
+            guard let amount = parseDouble(call.arguments[2], allowsHexadecimal: isReplaying),
+                amount.isFinite || isReplaying
+            else {
                 throw .text("ERR TSDB: invalid increase/decrease value")
             }
             let (key, options) = (call.key(1), try SeriesOptions(call, from: 3))
             let box = try find(key, call) ?? options.create(key, call)
-            let (last, time) = (box.value.samples.last ?? Sample(time: 0, value: 0), options.time ?? Int(call.now))
+            let last = box.value.samples.last ?? Sample(time: 0, value: 0)
+            var time = options.time?.value ?? Int(call.now)
+            // Redis 8.8 does not tell its time, and its clock may be ahead.
+            if isReplaying, options.time?.isPresent ?? true { time = max(time, last.time) }
             guard time >= last.time else {
                 throw .text("TSDB: timestamp must be equal to or higher than the maximum existing timestamp")
             }
             let sample = Sample(time: time, value: last.value + sign * amount)
-            guard sample.value.isFinite else {
+            guard sample.value.isFinite || isReplaying else {
                 throw .text("ERR TSDB: cannot increment/decrement NaN value, or to infinity")
             }
             call.reply.integer(
@@ -154,12 +173,14 @@ enum WritingCommands {
     @inline(__always)
     private static func store(
         _ sample: Sample,
-        _ policy: DuplicatePolicy?,
+        _ given: DuplicatePolicy?,
         in box: Box<Series>,
         of key: Key,
         _ event: KeyEvent,
         _ call: Call
     ) throws(CommandError) -> Int {
+        // A replica may have other directives, so it gets the default as an option.
+        let policy = given ?? (box.value.policy == nil ? call.defaultPolicy : nil)
         switch try box.value.examine(sample, policy) {
         case .ignored(let time): return time
         case .latest(let latest) where box.value.rules.isEmpty: call.change(box, of: key, event) { $0.append(latest) }
@@ -223,7 +244,8 @@ enum WritingCommands {
         else { return call.reply.integer(0) }
         let (times, oldest) = (first.time...last.time, box.value.oldestTime)
         let rules = zip(box.value.rules, try RuleLinks(of: key, box, call).destinations).filter { $0.1 != nil }.map(\.0)
-        guard oldest == 0 || rules.allSatisfy({ $0.buckets.start(of: first.time) >= oldest }) else {
+        guard oldest == 0 || call.host.isReplaying || rules.allSatisfy({ $0.buckets.start(of: first.time) >= oldest })
+        else {
             throw .text(
                 "ERR TSDB: When a series has compactions, deleting samples or compaction buckets beyond the series retention period is not possible"
             )

@@ -13,7 +13,7 @@ internal import ApusPersistence
 internal import ApusProtocol
 
 extension Series: StoredValue {
-    static let format = ValueFormat(module: "TSDB-TYPE", encoding: 8, reading: 7...9, allowsCopy: true)
+    static let format = ValueFormat(module: "TSDB-TYPE", encoding: 8, reading: 6...9, allowsCopy: true)
 
     func write(to encoder: inout RDBEncoder) {
         encoder.write(text: name)
@@ -21,7 +21,7 @@ extension Series: StoredValue {
         encoder.write(moduleNumber: UInt64(family) << 32 | (samples.isCompressed ? 2 : 1))
         encoder.write(numbers: samples.last?.time ?? 0)
         encoder.write(moduleDouble: samples.last?.value ?? 0)
-        encoder.write(numbers: samples.count, policy.rawValue, source == nil ? 0 : 1)
+        encoder.write(numbers: samples.count, policy?.rawValue ?? 0, source == nil ? 0 : 1)
         if let source { encoder.write(text: source) }
         encoder.write(numbers: tolerance.time)
         encoder.write(moduleDouble: tolerance.value)
@@ -57,7 +57,7 @@ extension Series: StoredValue {
         let (name, retention) = (try decoder.readModuleString().array, try decoder.readNumber())
         let (size, options) = (try decoder.readNumber(), try decoder.readModuleNumber())
         _ = (try decoder.readModuleNumber(), try decoder.readModuleDouble(), try decoder.readModuleNumber())
-        let policy = DuplicatePolicy(rawValue: try decoder.readModuleNumber(in: 0...6)) ?? .block
+        let policy = DuplicatePolicy(rawValue: try decoder.readModuleNumber(in: 0...6))
         let source = try decoder.readModuleNumber() == 0 ? nil : try decoder.readModuleString().array
         let tolerance = decoder.moduleEncoding < 8 ? (0, 0) : (try decoder.readNumber(), try decoder.readModuleDouble())
         var (labels, rules) = ([Label](), [Rule]())
@@ -100,7 +100,7 @@ extension Series: StoredValue {
                     return true
                 }
             )
-        else { throw .brokenCollection(offset: decoder.offset) }
+        else { throw .invalidValue("the times of a series must ascend from 0 to 2^63", offset: decoder.offset) }
     }
 }
 
@@ -182,6 +182,8 @@ extension Rule {
             accumulator.areaStart = numbers[2]
             accumulator.count = min(numbers[5], 1 << 60)
         }
+        // Encoding 6 has a flag for an empty bucket.
+        if decoder.moduleEncoding == 6, [.sum, .count, .last].contains(function) { _ = try decoder.readModuleNumber() }
         self.init(destination: destination, function: function, buckets: buckets)
         if start != nil, hasSamples, accumulator.hasValue(of: function) { open = accumulator }
     }

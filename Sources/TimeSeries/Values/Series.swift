@@ -48,7 +48,8 @@ struct Series {
     private(set) var samples: Samples
     /// In milliseconds before the last sample; 0 for ever.
     var retention = 0
-    var policy = DuplicatePolicy.block
+    /// Nil if the series follows `ts-duplicate-policy`, as those of Redis Stack 7 do.
+    var policy: DuplicatePolicy? = .block
     /// With the policy `last`, a sample is ignored if it is no farther than this from the last one.
     var tolerance = (time: 0, value: 0.0)
     private(set) var labels: [Label] = []
@@ -90,7 +91,7 @@ struct Series {
         {
             return .ignored(last.time)
         }
-        return sample.time > last.time ? .latest(sample) : try examineLate(sample, given ?? policy)
+        return sample.time > last.time ? .latest(sample) : try examineLate(sample, given ?? policy ?? .block)
     }
 
     @inline(never)
@@ -126,7 +127,7 @@ extension Series: BoxedValue {
     func digest(into digest: inout some ValueDigest) {
         func add(_ numbers: Int...) { for number in numbers { withIntegerText(Int64(number)) { digest.append($0) } } }
         func add(_ sample: Sample) { add(sample.time, Int(truncatingIfNeeded: sample.value.bitPattern)) }
-        add(retention, policy.rawValue, chunkByteCount)
+        add(retention, policy?.rawValue ?? 0, chunkByteCount)
         add(Sample(time: tolerance.time, value: tolerance.value))
         for rule in rules {
             add(rule.function.rawValue, rule.buckets.duration, rule.buckets.alignment)
