@@ -7,7 +7,11 @@ internal import Synchronization
 /// Memory: owns the compiled pattern, of at most a megabyte. Thread: any; RE2 has its own locks.
 @safe
 public final class RegularExpression: @unchecked Sendable {
-    public struct Failure: Error { public let text: String }
+    public struct Failure: Error {
+        public let text: String
+        /// Whether the pattern may be valid, and only passes a limit of RE2.
+        public var isTooLarge = false
+    }
 
     public enum Dialect: Sendable {
         /// A dot matches any byte.
@@ -41,7 +45,8 @@ public final class RegularExpression: @unchecked Sendable {
         guard let error = unsafe apus_pattern_error(pattern) else { return }
         let reason = unsafe String(cString: error)
         guard reason.hasPrefix("invalid escape sequence"), reason.last?.isNumber == true else {
-            throw Failure(text: "invalid regular expression: " + reason)
+            let isTooLarge = ["pattern too large", "invalid repetition size"].contains(where: reason.hasPrefix)
+            throw Failure(text: "invalid regular expression: " + reason, isTooLarge: isTooLarge)
         }
         throw Failure(text: "regular expression backreferences are not supported")
     }

@@ -11,6 +11,9 @@ struct Work {
     private var stepLimit = Int.max
     private var replyLimit = Int.max
     private(set) var matchLimit = Int.max
+    private(set) var dialect = PathDialect.standard
+    /// Whether the command would have had another result in the other dialect.
+    var dependsOnDialect = false
 
     /// Creates work without limits.
     init() {}
@@ -18,6 +21,7 @@ struct Work {
     /// A primary or a file has run its command already, so that has no limits.
     init(for call: Call, documentBytes: Int) {
         self = call.host.isReplaying ? Work() : Work(documentBytes: documentBytes, longestString: call.longestString)
+        dialect = PathDialect(of: call)
         if call.host.mayLeaveWorker { quickLimit = Call.longVisit }
     }
 

@@ -23,6 +23,32 @@ extension Editor {
         return condition == .ifPresent ? false : try add(query, new, in: &document)
     }
 
+    /// Like `set`, for a document that the same command may have changed already. Redis evaluates all paths beforehand.
+    mutating func set(
+        _ query: PathQuery,
+        to new: JSONParser.Parsed,
+        in document: inout Document,
+        changedFrom original: Document?
+    ) throws(JSONError) -> Bool {
+        guard let original else { return try set(query, to: new, in: &document) }
+        let (then, now) = (try targets(of: query, in: original), try targets(of: query, in: document))
+        guard work.choose(standard: false, redis: then != now) else { return try set(query, to: new, in: &document) }
+        let results = try change(then.replaced, in: &document) { (value, _) throws(JSONError) in
+            value = new.value
+            return true
+        }
+        return !results.isEmpty
+    }
+
+    /// The values that `set` would replace, and whether it would add a member.
+    private mutating func targets(of query: PathQuery, in document: Document) throws(JSONError) -> (
+        replaced: [[PathStep]], adds: Bool
+    ) {
+        let (root, all) = (document.root.node, try outermost(of: query, in: document))
+        let replaced = all.filter { root.descendant($0) != nil }
+        return (replaced, replaced.isEmpty && all.contains { root.descendant($0.dropLast())?.kind == .object })
+    }
+
     /// Applies a patch to the selected values, or adds it as a member. Returns whether anything was stored.
     mutating func merge(_ patch: JSONParser.Parsed, at query: PathQuery, in document: inout Document) throws(JSONError)
         -> Bool
@@ -56,10 +82,11 @@ extension Editor {
         -> Bool
     {
         guard query.isSingular else { throw .text("Err wrong static path") }
-        guard document.root.node.descendant(query.steps) == nil else { return false }
-        guard case .name(let name) = query.steps.last else { throw .text("ERR array index out of range") }
+        let steps = work.resolve(query.steps, from: document.root.node)
+        guard document.root.node.descendant(steps) == nil else { return false }
+        guard case .name(let name) = steps.last else { throw .text("ERR array index out of range") }
         let growth = Growth(byteCount: name.count + new.value.usedBytes, depth: new.depth + 1)
-        let results = try change([query.steps.dropLast()], in: &document, adding: growth) {
+        let results = try change([steps.dropLast()], in: &document, adding: growth) {
             (parent, _) throws(JSONError) in
             guard parent.node.kind == .object else { return Bool?.none }
             parent.appendMember(name, new.value)

@@ -17,7 +17,7 @@ struct Editor {
         var replacesDocument = false
     }
 
-    private(set) var work: Work
+    var work: Work
     private let greatestDepth: Int
     private let greatestByteCount: Int
     private(set) var hasChanged = false
@@ -121,7 +121,13 @@ extension Call {
             }
         }
         if editor.hasChanged { didChange(key, event) }
+        if editor.hasChanged, editor.work.dependsOnDialect { propagateWhole(box.value, of: key) }
         return try outcome.get()
+    }
+
+    /// Records the new document in place of the command.
+    func propagateWhole(_ document: Document, of key: Key) {
+        if isRecorded { document.root.node.text.withBytes { propagate("JSON.SET", key, "$", $0) } }
     }
 
     /// Changes the values that `path` selects in the document of the first key, which must exist.

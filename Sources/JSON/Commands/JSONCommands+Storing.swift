@@ -71,20 +71,27 @@ extension JSONCommands {
             guard call.arguments.count % 3 == 1 else { throw .command(.wrongArity) }
             let values = try call.values(stride(from: 3, to: call.arguments.count, by: 3))
             var (copies, changed, stepCount) = ([[UInt8]: Document](), [Int](), 0)
+            var dependsOnDialect = false
             for (index, new) in zip(stride(from: 1, to: call.arguments.count, by: 3), values) {
                 let (name, path) = (call.arguments[index].array, try call.path(index + 1))
                 let stored = try call.findDocument(call.key(index))?.value
                 guard stored != nil || path.isRoot else { throw .needsRoot }
+                let original = copies[name] == nil || path.isRoot ? nil : stored
                 var document = copies.removeValue(forKey: name) ?? stored ?? Document(Piece(canonical: "null"))
                 var editor = Editor(for: call, document)
-                if try editor.set(path.query, to: new, in: &document) { changed.append(index) }
+                if try editor.set(path.query, to: new, in: &document, changedFrom: original) { changed.append(index) }
+                dependsOnDialect = dependsOnDialect || editor.work.dependsOnDialect
                 copies[name] = document
                 stepCount += editor.work.stepCount + path.text.count
                 try call.prepare(forSteps: stepCount)
             }
+            var recorded: Set<[UInt8]> = []
             for index in changed {
                 let key = call.key(index)
                 guard let document = copies[key.bytes.array] else { continue }
+                if dependsOnDialect, recorded.insert(key.bytes.array).inserted {
+                    call.propagateWhole(document, of: key)
+                }
                 let box = try call.findDocument(key) ?? call.makeBox(key, document)
                 call.change(box, of: key, .json("json.mset")) { $0 = document }
             }
@@ -137,8 +144,17 @@ extension JSONCommands {
                     call.didChange(key, .json("json.del"))
                     return call.reply.integer(1)
                 }
+                var removesKey = false
                 let count = try call.edit(box, of: key, .json("json.del")) { (editor, document) throws(JSONError) in
-                    try editor.remove(path.query, in: &document)
+                    let count = try editor.remove(path.query, in: &document)
+                    // Redis removes a document with its last value.
+                    removesKey = editor.work.choose(standard: false, redis: count > 0 && document.root.node.count == 0)
+                    return count
+                }
+                if removesKey {
+                    call.keyspace(of: key).remove(key, in: call.database, lazily: true)
+                    call.didChange(key, .json("json.del"))
+                    call.propagate("DEL", key)
                 }
                 call.reply.integer(count)
             }

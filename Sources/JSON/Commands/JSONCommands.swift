@@ -46,7 +46,10 @@ extension Call {
     func path(_ index: Int) throws(JSONError) -> Path {
         guard index < arguments.count else { return .legacyRoot }
         try prepare(forSteps: arguments[index].count)
-        return try Path(arguments[index])
+        do { return try Path(arguments[index]) } catch {
+            guard host.isReplaying else { throw error }
+            return try Path(arguments[index], isForeign: true)
+        }
     }
 
     /// The arguments at `indices` as JSON.

@@ -26,6 +26,8 @@ struct Path {
 struct PathQuery {
     /// Whether the query begins at the value that a filter tests, and not at the root.
     var isRelative = false
+    /// Whether only Redis accepts the path.
+    var isForeign = false
     /// The first segments, as far as each selects at most one value. Most paths have no others.
     private(set) var steps: [PathStep] = []
     private(set) var segments: [PathSegment] = []
@@ -82,4 +84,8 @@ indirect enum Operand {
     case value(PathQuery)
     case length(Operand)
     case count(PathQuery)
+    /// All values that the query selects. In Redis, a comparison holds if it holds for one of them.
+    case list(PathQuery)
+
+    var isList: Bool { if case .list = self { true } else { false } }
 }

@@ -12,6 +12,12 @@ extension PathEvaluator {
             for part in parts where try !holds(part, for: current) { return false }
             return true
         case .not(let inner): return try !holds(inner, for: current)
+        case .compare(let left, .unequal, let right) where left.isList || right.isList:
+            return try !holds(.compare(left, .equal, right), for: current)
+        case .compare(let left, let comparison, let right) where left.isList || right.isList:
+            return try holds(forAnyOf: left, right, at: current) { .compare($0, comparison, $1) }
+        case .matches(let subject, let pattern, let use) where subject.isList || pattern.isList:
+            return try holds(forAnyOf: subject, pattern, at: current) { .matches($0, pattern: $1, use) }
         case .exists(let query):
             return query.isSingular
                 ? try node(after: query, at: current) != nil : try !nodes(of: query, at: current).isEmpty
@@ -22,7 +28,8 @@ extension PathEvaluator {
             let decodes =
                 comparison != .equal && comparison != .unequal && one?.kind == .string && other?.kind == .string
             try work.touch(byteCount: 4 * (decodes ? sizes.0 + sizes.1 : min(sizes.0, sizes.1)))
-            return Self.compare(one, comparison, other)
+            let result = Self.compare(one, comparison, other)
+            return work.choose(standard: result, redis: comparison.resultInRedis(one, other) ?? result)
         case .matches(let subject, let pattern, let use):
             guard let text = try value(of: subject, for: current), text.kind == .string,
                 let pattern = try value(of: pattern, for: current), pattern.kind == .string
@@ -31,10 +38,29 @@ extension PathEvaluator {
         }
     }
 
+    /// Tests each pair of the values of two operands.
+    private mutating func holds(
+        forAnyOf left: Operand,
+        _ right: Operand,
+        at current: JSONNode,
+        _ condition: (Operand, Operand) -> FilterCondition
+    ) throws(JSONError) -> Bool {
+        let others = try elements(of: right, at: current)
+        for one in try elements(of: left, at: current) {
+            for other in others where try holds(condition(one, other), for: current) { return true }
+        }
+        return false
+    }
+
+    private mutating func elements(of operand: Operand, at current: JSONNode) throws(JSONError) -> [Operand] {
+        guard case .list(let query) = operand else { return [operand] }
+        return try nodes(of: query, at: current).map { .literal($0.value) }
+    }
+
     private mutating func value(of operand: Operand, for current: JSONNode) throws(JSONError) -> JSONNode? {
         switch operand {
         case .literal(let piece): return piece.node
-        case .value(let query):
+        case .value(let query), .list(let query):
             if query.isSingular { return try node(after: query, at: current) }
             let nodes = try nodes(of: query, at: current)
             return nodes.count == 1 ? nodes[0] : nil

@@ -13,6 +13,8 @@ extension PathQuery {
     /// Returns the ways to the selected values. Their indices are not negative. A singular query is its own way,
     /// whether the value exists or not.
     func locations(in root: JSONNode, work: inout Work) throws(JSONError) -> [[PathStep]] {
+        if isForeign { work.dependsOnDialect = true }
+        let steps = work.resolve(steps, from: root)
         if isSingular { return [steps] }
         guard let start = root.descendant(steps) else { return [] }
         var (evaluator, matches) = (PathEvaluator(root: root, work: work), PathEvaluator.Matches(trail: steps))
@@ -63,7 +65,8 @@ struct PathEvaluator {
     /// Returns the value after the first steps of a query, which is the result if the query is singular.
     mutating func node(after query: PathQuery, at current: JSONNode) throws(JSONError) -> JSONNode? {
         try work.spend(1 + query.steps.work)
-        return (query.isRelative ? current : root).descendant(query.steps)
+        let start = query.isRelative ? current : root
+        return start.descendant(work.resolve(query.steps, from: start))
     }
 
     fileprivate mutating func apply(
@@ -99,7 +102,7 @@ struct PathEvaluator {
         case .wildcard: try visitChildren(of: node, where: nil, then: rest, &matches)
         case .filter(let condition): try visitChildren(of: node, where: condition, then: rest, &matches)
         case .child(.index(let index)) where index < 0:
-            let position = index + node.count
+            let position = work.position(ofNegative: index, in: node)
             if position >= 0 { try visit(.index(position), of: node, then: rest, &matches) }
         case .child(let step): try visit(step, of: node, then: rest, &matches)
         case .slice(let start, let end, let step):

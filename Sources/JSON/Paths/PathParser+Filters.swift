@@ -30,7 +30,9 @@ extension PathParser {
 
     private mutating func enter() throws(JSONError) {
         nesting += 1
-        guard nesting <= Self.greatestNesting else { throw failure("nested more than 32 levels deep") }
+        guard nesting <= (isForeign ? 4 : 1) * Self.greatestNesting else {
+            throw failure("nested more than 32 levels deep")
+        }
     }
 
     private mutating func readBasicCondition() throws(JSONError) -> FilterCondition {
@@ -53,6 +55,7 @@ extension PathParser {
         switch term {
         case .query(let query): .exists(query)
         case .condition(let condition): condition
+        case .operand(.literal) where isForeign: .all([])
         case .operand: throw failure("expected a comparison")
         }
     }
@@ -61,6 +64,7 @@ extension PathParser {
         switch term {
         case .query(let query) where query.isSingular: .value(query)
         case .operand(let operand): operand
+        case .query(let query) where isForeign: .list(query)
         case .query: throw failure("expected a path that selects at most one value")
         case .condition: throw failure("the result of this function cannot be compared")
         }
@@ -79,6 +83,7 @@ extension PathParser {
         case "@", "$":
             var query = PathQuery(isRelative: next == "@")
             offset += 1
+            if isForeign { readUndottedSegment(into: &query) }
             try readSegments(into: &query)
             return .query(query)
         case "\"", "'": return .operand(.literal(Piece(text: [.quote] + (try readQuoted()) + [.quote])))

@@ -4,34 +4,43 @@
 internal import ApusProtocol
 
 extension Path {
-    init(_ text: Bytes) throws(JSONError) {
-        var parser = PathParser(text)
+    /// - Parameter isForeign: whether to accept all that Redis accepts.
+    init(_ text: Bytes, isForeign: Bool = false) throws(JSONError) {
+        var parser = PathParser(text, isForeign: isForeign)
         self = try parser.readPath()
     }
 }
 
 struct PathParser {
     let text: Bytes
+    let isForeign: Bool
     var offset = 0
     /// The number of open filters, parentheses and calls.
     var nesting = 0
 
     static var greatestByteCount: Int { 1 << 20 }
 
-    fileprivate init(_ text: Bytes) { self.text = text }
+    fileprivate init(_ text: Bytes, isForeign: Bool) {
+        self.text = text
+        self.isForeign = isForeign
+    }
 
     fileprivate mutating func readPath() throws(JSONError) -> Path {
-        guard text.count <= Self.greatestByteCount else { throw failure("a path has at most 1 MB") }
+        guard text.count <= Self.greatestByteCount || isForeign else { throw failure("a path has at most 1 MB") }
         let second = self[1]
         let isLegacy =
             next != "$" || !(text.count == 1 || second == .dot || second == .arrayStart || second.isWhiteSpace)
         var query = PathQuery()
+        query.isForeign = isForeign
         if !isLegacy || text.count == 1 && next == "." {
             offset += 1
+        } else if isForeign {
+            readUndottedSegment(into: &query)
         } else if next != ".", next != "[" {
             query.append(.name(try readShortName()))
         }
         try readSegments(into: &query)
+        if isForeign { skipSpace() }
         guard offset == text.count else { throw failure("expected . or [") }
         return Path(text: text, isLegacy: isLegacy, query: query)
     }
@@ -64,6 +73,7 @@ struct PathParser {
             guard next == "." || next == "[" else { return offset = end }
             let isDescendant = next == "." && self[1] == .dot
             if next == "." { offset += isDescendant ? 2 : 1 }
+            if isForeign { skipSpace() }
             if next == "[" {
                 query.append(PathSegment(selectors: try readBrackets(), isDescendant: isDescendant))
             } else if next == "*" {
@@ -74,6 +84,16 @@ struct PathParser {
             } else {
                 query.append(.name(try readShortName()))
             }
+        }
+    }
+
+    /// In Redis, the first segment needs no dot, as in `@price`.
+    mutating func readUndottedSegment(into query: inout PathQuery) {
+        skipSpace()
+        if take("*") {
+            query.append(PathSegment(selectors: [.wildcard], isDescendant: false))
+        } else if let name = try? readShortName() {
+            query.append(.name(name))
         }
     }
 
@@ -112,6 +132,9 @@ struct PathParser {
         let start = offset
         while self[0].isDecimalDigit || next == "-" { offset += 1 }
         guard offset > start else { return nil }
+        if isForeign, let number = parseDouble(text[start..<offset], isSaturating: true) {
+            return Int(min(max(number, -0x1p53), 0x1p53))
+        }
         guard let integer = parseInteger(text[start..<offset]), integer.magnitude < 1 << 53 else {
             throw .invalidPath("expected an integer of at most 53 bits, without leading zeros", offset: start)
         }
@@ -126,6 +149,7 @@ struct PathParser {
             switch next {
             case "a"..."z", "A"..."Z", "0"..."9", "_", "-", "$", "@", ":", "/", "#", "+", "%", "^", "~": offset += 1
             case "\u{80}"...: offset += try lengthOfCharacter()
+            case "`" where isForeign: offset += 1
             default: break name
             }
         }
@@ -140,7 +164,8 @@ struct PathParser {
         offset += 1
         while next != quote {
             switch next {
-            case ..<" ": throw failure(offset < text.count ? "a control character needs an escape" : "expected a quote")
+            case ..<" " where !isForeign || offset >= text.count:
+                throw failure(offset < text.count ? "a control character needs an escape" : "expected a quote")
             case "\\": string.append(escaping: try readEscape(in: quote))
             case "\u{80}"...:
                 let length = try lengthOfCharacter()

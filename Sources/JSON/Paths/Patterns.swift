@@ -31,7 +31,9 @@ struct Patterns {
     ) throws(JSONError) -> RegularExpression? {
         if let found = known.first(where: { $0.use == use && $0.source == source }) { return found.expression }
         // The memory limit of RE2 does not cover its parser, for which a class such as \pL takes 30 KB.
-        guard source.count <= 4096 else { throw .text("ERR a regular expression has at most 4096 bytes") }
+        guard source.count <= 4096 || work.dialect == .redis else {
+            throw .text("ERR a regular expression has at most 4096 bytes")
+        }
         let classCount = zip(source, source.dropFirst()).count { $0 == .backslash && $1 | 0x20 == UInt8(ascii: "p") }
         try work.spend(Self.compilingWork * (1 + classCount) + 4 * source.count)
         let text =
@@ -41,12 +43,31 @@ struct Patterns {
             case .search: Self.translated(source)
             case .match: #"\A(?:"#.utf8 + Self.translated(source) + #")\z"#.utf8
             }
-        let expression = text.withBytes { try? RegularExpression.compiled($0, as: .text) }
-        // A pattern that exceeds the memory of RE2 takes longest.
+        let expression = try text.withBytes { text throws(JSONError) in try Self.compile(text, work.dialect) }
         try work.spend(expression.map { 4 * $0.instructionCount } ?? 50 * Self.compilingWork)
         if known.count == Self.greatestKnownCount { known.removeFirst() }
         known.append((source, use, expression))
         return expression
+    }
+
+    private static func compile(_ text: Bytes, _ dialect: PathDialect) throws(JSONError) -> RegularExpression? {
+        let tooLarge = JSONError.text(
+            "ERR the regular expression is too large: the limits are 1000 repetitions, and 1 MB when it is compiled"
+        )
+        guard dialect == .recorded || !hasHugeRepetition(text) else { throw tooLarge }
+        do { return try RegularExpression.compiled(text, as: .text) } catch {
+            guard !error.isTooLarge || dialect == .recorded else { throw tooLarge }
+            return nil
+        }
+    }
+
+    /// RE2 reads a count with ten digits or more as plain text.
+    private static func hasHugeRepetition(_ text: Bytes) -> Bool {
+        let parts = text.array.split(separator: UInt8(ascii: "{"), omittingEmptySubsequences: false)
+        return zip(parts, parts.dropFirst()).contains { before, part in
+            let counts = part.prefix { $0.isDecimalDigit || $0 == UInt8(ascii: ",") }
+            return before.last != .backslash && counts.split(separator: UInt8(ascii: ",")).contains { $0.count > 9 }
+        }
     }
 
     /// Converts an I-Regexp, whose dot matches no line end (RFC 9485, section 5.3).

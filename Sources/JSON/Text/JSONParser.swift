@@ -21,12 +21,24 @@ struct JSONParser {
     static func read(_ text: Bytes, greatestDepth: Int) throws(JSONError) -> Parsed {
         var reader = JSONParser(input: text, greatestDepth: greatestDepth)
         reader.output.text.reserveCapacity(text.count)
-        try reader.readValue(inside: 0)
-        _ = reader.peek()
-        guard reader.offset == text.count else { throw reader.failure("expected the end") }
+        do throws(JSONError) {
+            try reader.readValue(inside: 0)
+            _ = reader.peek()
+            guard reader.offset == text.count else { throw reader.failure("expected the end") }
+        } catch {
+            throw encodingFault(of: text).map { .invalidText($0, offset: 0) } ?? error
+        }
         reader.flush()
         reader.output.text.fitCapacity()
         return (reader.output, reader.deepest)
+    }
+
+    /// The cause of an error that an editor does not show.
+    private static func encodingFault(of text: Bytes) -> StaticString? {
+        let head = text[0..<min(3, text.count)].array
+        if head.starts(with: [0xEF, 0xBB, 0xBF]) { return "the text begins with a byte order mark" }
+        let isWide = head.starts(with: [0xFF, 0xFE]) || head.starts(with: [0xFE, 0xFF]) || head.prefix(2).contains(0)
+        return isWide ? "the text seems to be UTF-16 or UTF-32, and must be UTF-8" : nil
     }
 
     // MARK: Copying

@@ -69,7 +69,7 @@ extension Document: StoredValue {
             text = .owned(text.withBytes { try? CBORReader.text(of: $0, greatestDepth: depth) } ?? [])
         }
         guard let root = text.withBytes({ try? JSONParser.read($0, greatestDepth: depth).value }) else {
-            throw .brokenCollection(offset: start)
+            throw .invalidValue("the JSON is invalid, or nested more than \(depth) levels deep", offset: start)
         }
         self.init(root)
     }
