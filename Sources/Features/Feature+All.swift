@@ -10,7 +10,7 @@ internal import ApusTimeSeries
 internal import ApusVectorSets
 
 extension Feature {
-    package static let all: [Feature] = [.arrays, .vectorSets, .json, .search, .sketches, .timeSeries]
+    package static let all: [Feature] = [.arrays, .vectorSets, .json, .search, .dictionaries, .sketches, .timeSeries]
 
     package static var allValueTypes: [any StoredValue.Type] { all.flatMap { $0.valueTypes } }
     package static var allStateTypes: [any FeatureState.Type] { all.compactMap { $0.state } }

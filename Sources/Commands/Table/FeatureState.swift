@@ -11,6 +11,8 @@ public protocol FeatureState: AnyObject, Sendable {
     static var moduleNames: [String] { get }
     /// Returns commands that create the data, and do no harm if these exist already.
     static func commands(creating data: ModuleData) throws -> [[[UInt8]]]
+    /// Like `commands(creating:)`, but leaves out the parts that cannot be used, and says why.
+    static func usableCommands(creating data: ModuleData) -> (commands: [[[UInt8]]], problems: [String])
 
     init()
 
@@ -29,6 +31,12 @@ public protocol FeatureState: AnyObject, Sendable {
     func handle(_ event: FeatureEvent, _ call: Call)
     /// Called about ten times per second on the first worker, between commands.
     func tick(_ call: Call)
+}
+
+extension FeatureState {
+    public static func usableCommands(creating data: ModuleData) -> (commands: [[[UInt8]]], problems: [String]) {
+        do { return (try commands(creating: data), []) } catch { return ([], ["\(error)"]) }
+    }
 }
 
 public struct SavedState: Sendable {

@@ -105,8 +105,8 @@ final class Catalog: Sendable {
 }
 
 extension Catalog: FeatureState {
-    private static let spellingModuleName = "scdtype00"
-    static let moduleNames = [Definition.moduleName, spellingModuleName]
+
+    static let moduleNames = [Definition.moduleName]
 
     static func commands(creating data: ModuleData) throws -> [[[UInt8]]] {
         let (definitions, problems) = read(data)
@@ -114,14 +114,12 @@ extension Catalog: FeatureState {
         return definitions.flatMap(\.commands)
     }
 
+    static func usableCommands(creating data: ModuleData) -> (commands: [[[UInt8]]], problems: [String]) {
+        let (definitions, problems) = read(data)
+        return (definitions.flatMap(\.commands), problems)
+    }
+
     private static func read(_ data: ModuleData) -> (definitions: [Definition], problems: [String]) {
-        guard data.name == Definition.moduleName else {
-            let count = data.fields.withBytes { fields in
-                var decoder = RDBDecoder(fields, version: .redis7)
-                return try? decoder.readModuleNumber()
-            }
-            return ([], count ?? 0 == 0 ? [] : ["this server has no dictionaries for spelling"])
-        }
         do {
             var (definitions, problems) = try Definition.read(data)
             definitions.removeAll { definition in
@@ -199,7 +197,9 @@ extension Catalog: FeatureState {
 
     /// Gives the cluster the definitions that came from a file, or from a time without a secret.
     private func shareLocalDefinitions(_ executor: Executor) {
-        let local = state.withLock { state in state.items.filter { state.shared[$0.key] == nil } }
+        let local = state.withLock { state in
+            state.items.filter { state.shared[$0.key] == nil && $0.value.schema.isWithinLimits }
+        }
         guard !local.isEmpty, let host = executor.featureHost, host.sharesDefinitions,
             executor.core.conditions.current.slotMap?.isPrimary == true
         else { return }

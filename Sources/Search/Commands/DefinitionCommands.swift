@@ -9,7 +9,7 @@ internal import ApusProtocol
 internal import ApusScatterGather
 
 enum DefinitionCommands {
-    private typealias Change = @Sendable (inout Definitions) throws -> Void
+    typealias Change = @Sendable (inout Definitions) throws -> Void
     /// Reads the arguments. `isLenient` is true if a change that was made already is no error.
     private typealias Parser = @Sendable (inout OptionReader, _ isLenient: Bool) throws -> Change
 
@@ -94,7 +94,9 @@ enum DefinitionCommands {
                     var words = OptionReader(call, from: 1)
                     guard call.database == 0 || !grows else { throw SearchError("Cannot create index on db != 0") }
                     // An index that no query could use is refused.
-                    if grows, try sharingHost(call) == nil { _ = try ScatterGather.isNeeded(forSearch: call) }
+                    if grows, !call.executor.isReplaying, try sharingHost(call) == nil {
+                        _ = try ScatterGather.isNeeded(forSearch: call)
+                    }
                     try apply(try parse(&words, isLenient || call.executor.isReplaying), call)
                 }
             )
@@ -115,10 +117,11 @@ enum DefinitionCommands {
         return host
     }
 
-    private static func apply(_ change: @escaping Change, _ call: Call) throws {
+    static func apply(_ change: @escaping Change, _ call: Call) throws {
         if let host = try sharingHost(call) { return share(change, call.catalog, host, DeferredReply(call)) }
         var definitions = call.catalog.definitions
         try change(&definitions)
+        if !call.executor.isReplaying { try checkLimits(of: definitions, after: call.catalog.definitions) }
         try call.catalog.replace(with: definitions, call)
         call.noteChange()
         call.reply.ok()
@@ -137,6 +140,7 @@ enum DefinitionCommands {
             ) { $1 }
             var (definitions, changes) = (former, SharedDefinitions())
             try change(&definitions)
+            try checkLimits(of: definitions, after: former)
             for name in Set(former.keys).union(definitions.keys) where former[name] != definitions[name] {
                 changes[name] = .some(try definitions[name].map { try Schema($0).definition.encoded })
             }
@@ -146,6 +150,13 @@ enum DefinitionCommands {
         }
     }
 
+    private static func checkLimits(of definitions: Definitions, after former: Definitions) throws {
+        guard definitions.count <= max(indexLimit, former.count) else {
+            throw SearchError("ERR There are at most \(indexLimit) indexes")
+        }
+        for (name, definition) in definitions where definition != former[name] { try definition.checkLimits() }
+    }
+
     // MARK: Changes
 
     private static let create: Parser = { words, isLenient in
@@ -153,9 +164,6 @@ enum DefinitionCommands {
         return { definitions in
             guard definitions[definition.name] == nil else {
                 if isLenient { return } else { throw SearchError("Index already exists") }
-            }
-            guard definitions.count < indexLimit else {
-                throw SearchError("ERR There are at most \(indexLimit) indexes")
             }
             definitions[definition.name] = definition
         }

@@ -8,7 +8,8 @@ internal import ApusScatterGather
 
 extension Feature {
     public static let search = Feature(
-        commands: SearchCommands.all + DefinitionCommands.all + DocumentCommands.all + SuggestionCommands.all,
+        commands: SearchCommands.all + DefinitionCommands.all + TransferCommands.all + DocumentCommands.all
+            + SuggestionCommands.all,
         valueTypes: [Suggestions.self],
         module: Module("search", version: 80800, isAlwaysListed: true),
         state: Catalog.self

@@ -37,7 +37,8 @@ struct ParsedDocument {
         language = schema.definition.language
         if let (condition, properties) = schema.filter {
             let row = Row(key: [], values: properties.map { value($0, of: document) })
-            isWanted = (try? condition.evaluate(row, Budget(isQuick: false)))?.isTrue ?? false
+            // As in Redis, a document with which the filter fails does not pass it.
+            isWanted = failure != nil || (try? condition.evaluate(row, Budget(isQuick: false)))?.isTrue == true
             guard isWanted else { return }
         }
         items.reserveCapacity(schema.fields.count)
@@ -59,7 +60,10 @@ struct ParsedDocument {
 
     private mutating func value(_ property: Property, of document: StoredDocument) -> Value {
         note(document.field(property)?.expiry)
-        return (try? document.value(property)) ?? .missing
+        do { return try document.value(property) } catch {
+            failure = "A path of the definition needs too much work, or has a pattern that is too large"
+            return .missing
+        }
     }
 
     private mutating func note(_ expiry: Int64?) { if let expiry { fieldExpiry = min(fieldExpiry ?? .max, expiry) } }

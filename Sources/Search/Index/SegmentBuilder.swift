@@ -131,7 +131,7 @@ final class SegmentBuilder {
 
     /// As in Redis, a word counts with the whole part of its field's weight, and a stem with a fifth of that.
     private func addWords(of text: Bytes, to field: Int, weight: Double, hasStems: Bool, _ language: Language) {
-        let (ofWord, ofStem) = (UInt16(max(1, weight)), UInt16(max(1, weight / 5)))
+        let (ofWord, ofStem) = (UInt16(min(max(1, weight), 65_535)), UInt16(min(max(1, weight / 5), 65_535)))
         var length = Int(columns.facts[count].length)
         tokenizer.begin(language)
         while tokenizer.next(in: text) != nil {

@@ -44,10 +44,8 @@ extension Definition {
             var (definitions, problems) = ([Definition](), [String]())
             for _ in 0..<(try reader.number()) {
                 let definition = try Definition(from: &reader)
-                if let lacking = reader.lacking.take() {
-                    problems.append(
-                        "the index '\(definition.name.shown)' needs \(lacking), which this server does not have"
-                    )
+                if let problem = reader.takeProblem(of: definition) {
+                    problems.append(problem)
                 } else {
                     definitions.append(definition)
                 }
@@ -63,10 +61,13 @@ extension Definition {
     }
 
     init(encoded: [UInt8]) throws {
-        self = try Array(encoded.dropFirst()).withBytes { fields in
-            var reader = try Reader(fields, version: Int(encoded.first ?? 0))
-            return try Definition(from: &reader)
-        }
+        self = try Array(encoded.dropFirst()).withBytes { try Definition(fields: $0, version: Int(encoded.first ?? 0)) }
+    }
+
+    init(fields: Bytes, version: Int) throws {
+        var reader = try Reader(fields, version: version)
+        try self.init(from: &reader)
+        if let problem = reader.takeProblem(of: self) { throw SearchError("ERR " + problem) }
     }
 
     // MARK: Writing
@@ -182,6 +183,10 @@ extension Definition {
             self.version = version
         }
 
+        mutating func takeProblem(of definition: Definition) -> String? {
+            lacking.take().map { "the index '\(definition.name.shown)' needs \($0), which this server does not have" }
+        }
+
         mutating func number(in range: ClosedRange<Int> = 0...Int(Int32.max)) throws -> Int {
             try decoder.readModuleNumber(in: range)
         }
@@ -191,6 +196,14 @@ extension Definition {
         mutating func string() throws -> [UInt8] { try decoder.readModuleString().array }
         mutating func text() throws -> [UInt8] { try string().dropLast() }
         mutating func optionalText() throws -> [UInt8]? { try number() == 0 ? nil : try text() }
+
+        /// Reads a number that stands for something. If Apus lacks that, the other indexes can still be read.
+        mutating func known<Value>(_ subject: String, _ meaning: (Int) -> Value?) throws -> Value? {
+            let number = Int(clamping: try decoder.readModuleNumber())
+            let value = meaning(number)
+            if value == nil { lacking = "\(subject) \(number)" }
+            return value
+        }
 
         /// Reads a count and so many items. The count decides no allocation.
         mutating func list<Item>(_ read: (inout Reader) throws -> Item) throws -> [Item] {
@@ -239,16 +252,16 @@ extension Definition {
                 algorithm = try number()
                 try skip(1)
             }
-            guard let element = VectorSettings.Element(rawValue: try number()),
-                case let dimension = try number(in: VectorSettings.dimensions),
-                let metric = VectorMeasure.Metric(rawValue: try number())
-            else { throw SearchError.malformedIndex }
+            let element = try known("the type of vectors", VectorSettings.Element.init(rawValue:)) ?? .float32
+            let dimension = try known("the dimension") { VectorSettings.dimensions.contains($0) ? $0 : nil } ?? 1
+            let metric = try known("the metric", VectorMeasure.Metric.init(rawValue:)) ?? .allCases[0]
             try skip(version < 25 ? 2 : 1)
             var graph: VectorSettings.Graph?
             switch algorithm {
             case 0: try skip(version < 25 ? 1 : 0)
             case 1:
-                let numbers = try (0..<3).map { _ in min(max(1, try number()), VectorSettings.parameterRange.upperBound)
+                let numbers = try (0..<3).map { _ in
+                    min(max(1, try number(in: 0 ... .max)), VectorSettings.parameterRange.upperBound)
                 }
                 graph = .init(linkCount: numbers[0], efConstruction: numbers[1], efRuntime: numbers[2])
                 if version >= 25 { _ = try double() }
@@ -277,8 +290,7 @@ extension Definition {
         scoreField = try reader.optionalText()
         payloadField = try reader.optionalText()
         score = try reader.double()
-        guard let known = Language(number: try reader.number()) else { throw SearchError.malformedIndex }
-        language = known
+        language = try reader.known("the language", Language.init(number:)) ?? .english
         try reader.skip(reader.version >= 24 ? 1 : 0)
         if flags & Flag.stopWords != 0 { stopWords = try reader.list { try $0.string() } }
         if flags & Flag.synonyms != 0 {

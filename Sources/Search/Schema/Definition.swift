@@ -55,9 +55,18 @@ struct Definition: Equatable {
         repeat {
             fields.append(try Field(&words, isJSON: isJSON))
         } while !words.isAtEnd && fields.count <= Schema.fieldLimit
-        // A file may have more, because Redis widens a schema by itself.
+    }
+
+    /// Throws if the definition passes a limit that Redis does not have. A replay and a file ignore these limits.
+    func checkLimits() throws {
         guard fields.count(where: \.isText) <= 32 || options.contains(.manyTextFields) else {
             throw SearchError("Cannot add more than 32 TEXT fields to an index without MAXTEXTFIELDS")
+        }
+        guard name.count <= 256, encoded.count <= 1 << 20 else {
+            throw SearchError("ERR The name of an index has at most 256 bytes, and its definition at most 1 MB")
+        }
+        for case .text(let weight) in fields.map(\.kind) where !(0...65_535).contains(weight) {
+            throw SearchError.badArguments(for: "WEIGHT", "Expected a number from 0 to 65535")
         }
     }
 }
@@ -99,6 +108,7 @@ extension Definition {
         case "SKIPINITIALSCAN": skipsInitialScan = true
         // Each segment knows all its documents anyway.
         case "INDEXALL" where words.take("ENABLE") || words.take("DISABLE"): break
+        case "ASYNC": break
         case "TEMPORARY": throw SearchError.unsupported(option)
         default:
             guard let known = Options.names.first(where: { $0.name == option }) else {

@@ -77,6 +77,10 @@ extension Field {
         default: throw SearchError("Invalid field type for field `\(name.shown)`")
         }
         while try takeOption(&words) {}
+        addImpliedOptions()
+    }
+
+    private mutating func addImpliedOptions() {
         if options.contains(.sortable), kind == .numeric || isCaseSensitive { options.insert(.unnormalized) }
     }
 
@@ -124,6 +128,10 @@ extension Field {
         case .vector(let settings): words += settings.words.map { Array($0) }
         case .numeric, .geo: break
         }
-        return words + flags.map { Array($0) }
+        // A field from a file may have other flags than `init` gives it.
+        var parsed = self
+        parsed.options.formIntersection(allowed)
+        parsed.addImpliedOptions()
+        return words + parsed.flags.map { Array($0) }
     }
 }

@@ -8,8 +8,6 @@ typealias FieldMask = UInt128
 
 final class Schema: Sendable {
     static let fieldLimit = 1024
-    /// The limit for an encoded definition, with its synonyms.
-    private static let byteLimit = 1 << 20
 
     private static let usualStopWords = """
         a an and are as at be but by for if in into is it no not of on or such that the their then there these they this \
@@ -19,6 +17,8 @@ final class Schema: Sendable {
     let definition: Definition
     /// Equal on all nodes that have the same definition.
     let fingerprint: UInt64
+    /// Whether a client could have created it. Only such a definition can be shared.
+    let isWithinLimits: Bool
     /// Where the value of each field is.
     let properties: [Property]
     let languageProperty, scoreProperty, payloadProperty: Property?
@@ -36,7 +36,7 @@ final class Schema: Sendable {
 
     init(_ definition: Definition) throws {
         let (fields, isJSON, encoded) = (definition.fields, definition.isJSON, definition.encoded)
-        try Self.check(definition, byteCount: encoded.count)
+        try Self.check(definition)
         var (numbersByName, masks, next) = ([[UInt8]: Int](), [FieldMask](), FieldMask(1))
         for (number, field) in fields.enumerated() {
             guard numbersByName.updateValue(number, forKey: field.name) == nil else {
@@ -48,6 +48,7 @@ final class Schema: Sendable {
         self.definition = definition
         self.numbersByName = numbersByName
         self.masks = masks
+        isWithinLimits = (try? definition.checkLimits()) != nil
         fingerprint = encoded.withBytes(CRC64.checksum)
         properties = try fields.map { try property($0.identifier) }
         languageProperty = try definition.languageField.map(property)
@@ -72,18 +73,15 @@ final class Schema: Sendable {
         }
     }
 
-    private static func check(_ definition: Definition, byteCount: Int) throws {
+    private static func check(_ definition: Definition) throws {
         guard definition.fields.count <= fieldLimit else {
             throw SearchError("Schema is limited to \(fieldLimit) fields")
         }
         guard definition.fields.count(where: \.isText) <= FieldMask.bitWidth else {
             throw SearchError("Schema is limited to \(FieldMask.bitWidth) TEXT fields")
         }
-        guard definition.name.count <= 256, byteCount <= byteLimit else {
-            throw SearchError("ERR The name of an index has at most 256 bytes, and its definition at most 1 MB")
-        }
         guard (0...1).contains(definition.score) else { throw SearchError("Invalid score") }
-        for case .text(let weight) in definition.fields.map(\.kind) where !(0...65_535).contains(weight) {
+        for case .text(let weight) in definition.fields.map(\.kind) where weight.isNaN {
             throw SearchError.badArguments(for: "WEIGHT", "Expected a number from 0 to 65535")
         }
     }

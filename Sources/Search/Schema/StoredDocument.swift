@@ -68,7 +68,9 @@ struct StoredDocument {
         guard property.path != nil else {
             return field(property).map { .text($0.value.withBytes(\.array)) } ?? .missing
         }
-        guard let matches = matches(property) else { throw SearchError("ERR A path needs too much work") }
+        guard let matches = matches(property) else {
+            throw SearchError("ERR A path needs too much work, or has a pattern that is too large")
+        }
         guard let first = matches.first else { return .missing }
         if hasAllMatches { return .text([0x5B] + matches.map(\.text).joined(separator: [0x2C]) + [0x5D]) }
         return switch first.content {
