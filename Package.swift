@@ -134,7 +134,11 @@ let package = Package(
             ]
         ),
         floor("Library", named: "Apus", on: belowServer + ["Server", "NodeCommands"]),
-        floor("Admin", on: belowEngine + ["Coordination", "Features", "System", "Link"], settings: small),
+        floor(
+            "Admin",
+            on: belowEngine + ["Coordination", "Features", "Transactions", "System", "Link"],
+            settings: small
+        ),
         floor(
             "Console",
             on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "System", "Server", "Admin"],

@@ -1,6 +1,7 @@
 // The subcommands that copy keys out of a cluster and into it.
 
 internal import ApusAdmin
+internal import ApusSystem
 internal import ArgumentParser
 
 /// Refuses a URL, which would become a folder with a password in its name.
@@ -34,27 +35,41 @@ struct CopyingOptions: ParsableArguments {
     @Flag(help: "Delete all keys of the cluster first.") var flush = false
     @Flag(help: "Do not compare the keys at the end, which reads all data again.") var noVerify = false
     @Flag(help: "Let a cache evict keys to make room. The keys are not compared then.") var allowEvictions = false
+    @Flag(help: "Leave out the keys and indexes of modules that Apus cannot load. The plan names them.")
+    var skipModuleData = false
 
-    var options: CopyOptions { CopyOptions(flushes: flush, verifies: !noVerify, allowsEvictions: allowEvictions) }
+    var options: CopyOptions {
+        CopyOptions(
+            flushes: flush,
+            verifies: !noVerify,
+            allowsEvictions: allowEvictions,
+            skipsModuleData: skipModuleData
+        )
+    }
 }
 
 struct Restore: ClusterCommand {
-    static let configuration = CommandConfiguration(abstract: "Loads a backup into a cluster of any size.")
+    static let configuration = CommandConfiguration(abstract: "Loads a backup or RDB files into a cluster of any size.")
 
-    @Argument(help: "The folder of the backup.", completion: .directory, transform: folderPath) var folder: String
+    @Argument(
+        help: .init("The folder of a backup, or RDB files of Redis, Valkey or Apus.", valueName: "path"),
+        completion: .file(),
+        transform: folderPath
+    ) var paths: [String]
     @OptionGroup var copying: CopyingOptions
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        try consent.carryOut(options.cluster().restoring(from: folder, copying.options, terminal), terminal)
+        try consent.carryOut(options.cluster().restoring(from: paths, copying.options, terminal), terminal)
     }
 }
 
 struct Import: ClusterCommand {
     static let configuration = CommandConfiguration(
         abstract: "Copies a running Redis or Valkey, follows its changes, and says when clients can switch.",
-        discussion: "The source may stand alone or be a cluster. The command runs until you end it."
+        discussion: "The source may stand alone, be a cluster, or have Sentinels. The command runs until you end it. "
+            + "With RDB files, it does the same as restore."
     )
 
     struct SourceOptions: ParsableArguments {
@@ -81,15 +96,39 @@ struct Import: ClusterCommand {
         }
     }
 
-    @Argument(help: .init("The server to copy, or any node of its cluster.", valueName: "address")) var endpoint:
-        Endpoint
+    @Argument(
+        help: .init(
+            "The address of a server, of any node of its cluster or of a Sentinel; or RDB files.",
+            valueName: "source"
+        ),
+        completion: .file()
+    ) var sources: [String]
     @OptionGroup var copying: CopyingOptions
     @Flag(help: "End when all data are copied and the source has had no write for two seconds.") var untilIdle = false
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Source options") var source: SourceOptions
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
+    /// Nil for files. A number is always a port.
+    private var endpoint: Endpoint? {
+        get throws {
+            func isFile(_ name: String) -> Bool {
+                guard name.pieces(around: "://").count == 1 else { return false }
+                return Files.size(name) > 0 && !Files.isFolder(name) && Int(name) == nil
+                    || !name.contains("@") && (name.contains("/") || name.hasSuffix(".rdb"))
+            }
+            if sources.allSatisfy(isFile) { return nil }
+            guard sources.count == 1, let endpoint = Endpoint(argument: sources[0]) else {
+                throw ValidationError("Name one address, such as host:port, or RDB files.")
+            }
+            return endpoint
+        }
+    }
+
     func run(_ terminal: Terminal) throws {
+        guard let endpoint = try endpoint else {
+            return try consent.carryOut(options.cluster().restoring(from: sources, copying.options, terminal), terminal)
+        }
         let (address, access) = (try endpoint.address, try source.access(to: endpoint, timeout: options.timeout))
         try consent.carryOut(
             options.cluster().importing(from: address, access, copying.options, untilIdle: untilIdle, terminal),

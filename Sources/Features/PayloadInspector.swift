@@ -4,6 +4,7 @@ internal import ApusCommands
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusTimeSeries
 
 /// Thread: one.
 package final class PayloadInspector {
@@ -35,6 +36,26 @@ package final class PayloadInspector {
             digest.add(valueOf: entry, in: keyspace)
             return digest.text
         }
+    }
+
+    /// Returns why a payload is invalid; nil if it is valid.
+    package func fault(of payload: [UInt8]) -> String? {
+        payload.withBytes { payload in
+            do throws(DumpError) {
+                _ = try DumpPayload.decode(payload, key: payload[0..<0], expiry: nil, in: keyspace, rules)
+                return nil
+            } catch .content(let error) {
+                return error.description
+            } catch {
+                return error.description(of: payload)
+            }
+        }
+    }
+
+    /// The destinations of the compaction rules of a series. It is empty for a destination, and nil for any other value.
+    package func compactionDestinations(of payload: [UInt8]) -> [[UInt8]]? {
+        guard payload.withBytes({ DumpPayload.holds($0, oneOf: Feature.timeSeries.valueTypes) }) else { return nil }
+        return inspect(payload, key: [], expiry: nil, ifEmpty: nil) { $0.compactionDestinations } ?? nil
     }
 
     private func inspect<Value>(

@@ -44,7 +44,8 @@ extension RemoteCluster {
                 "Slots or roles have changed during the backup, so it could miss keys. Run the command again."
             )
         }
-        let manifest = BackupManifest(unixMilliseconds: startedAt, shards: shards)
+        var manifest = BackupManifest(unixMilliseconds: startedAt, shards: shards)
+        manifest.users = try ServerSettings(of: connection(to: owners[0])).userNames
         try inFolder(folder) { try manifest.write(into: folder) }
         return manifest
     }

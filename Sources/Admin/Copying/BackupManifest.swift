@@ -32,6 +32,8 @@ package struct BackupManifest: Codable, Sendable {
     package private(set) var writer = "\(Product.name) \(Product.version)"
     package let unixMilliseconds: Int64
     package let shards: [Shard]
+    /// The names of the users, without their rights and passwords; nil if they are unknown.
+    package var users: [String]?
 
     private static let newestFormat = 1
 

@@ -16,6 +16,8 @@ struct ChangeForwarder {
     private(set) var offset: Int
     /// The number of commands that clients have caused. Deletions do not count, because expiry causes them, too.
     private(set) var writeCount = 0
+    /// The number of those that have changed functions, indexes or compaction rules. Only a snapshot shows these.
+    private(set) var definitionChangeCount = 0
     /// The keys of all commands. The caller empties the list.
     var changedKeys: [Key] = []
 
@@ -65,8 +67,18 @@ struct ChangeForwarder {
         case "SELECT":
             database = request.number(at: 1) ?? 0
             return
-        case "FUNCTION": try forwardFunction(request)
+        case "FUNCTION":
+            definitionChangeCount += 1
+            try forwardFunction(request)
+        case "TS.CREATERULE", "TS.DELETERULE":
+            definitionChangeCount += 1
+            try forwardWrite(name, request)
+        case "TS.MADD":
+            for sample in Array(request.words.dropFirst()).chunks(of: 3) {
+                try forwardWrite("TS.ADD", Request(words: ["TS.ADD".requestBytes] + sample))
+            }
         case _ where (name.hasPrefix("FT.") || name.hasPrefix("_FT.")) && !name.hasPrefix("FT.SUG"):
+            definitionChangeCount += 1
             // Each primary repeats a change that the first has shared, and then finds it done.
             try writer.callAllPrimaries(request) { error in
                 [.indexExists, .unknownIndex, .alias, .fieldExists].contains(ErrorKind(error))
@@ -111,13 +123,25 @@ struct ChangeForwarder {
                 if offset > copy.before { stale.insert(key) }
             } else if name == "DEL" || name == "UNLINK" {
                 try writer.write([name, key.name], to: key) { _ in true }
-            } else if keys.count > 1 || ["HPEXPIREAT", "HPERSIST", "EVAL", "EVALSHA"].contains(name) {
+            } else if keys.count > 1 || Self.mayHaveOtherResult(name, request) {
                 stale.insert(key)
             } else if mayBeEvicted, !Self.replacesKey(name, request) {
                 stale.insert(key)
             } else if !stale.contains(key) {
                 try pass(name, request, to: key)
             }
+        }
+    }
+
+    /// Whether the result depends on the clock or on chance, or Redis reads the command in another way than the cluster.
+    private static func mayHaveOtherResult(_ name: String, _ request: Request) -> Bool {
+        switch name {
+        case "HPEXPIREAT", "HPERSIST", "EVAL", "EVALSHA", "TS.INCRBY", "TS.DECRBY", "TOPK.ADD", "TOPK.INCRBY",
+            "JSON.DEL", "JSON.FORGET":
+            true
+        case _ where name.hasPrefix("JSON.") && request.words.count > 2:
+            request.words[2].drop { $0 != UInt8(ascii: "[") }.contains(where: "?-".utf8.contains)
+        default: false
         }
     }
 

@@ -8,14 +8,23 @@ internal import ApusProtocol
 internal import ApusSystem
 
 struct Comparison: SnapshotConsumer {
+    /// The keys that are stored once more if they differ. They count only if they still differ then.
+    enum Repair {
+        case nothing, all
+        /// The series of compaction rules. Redis has the rules in its snapshots, but not in the payloads of DUMP.
+        case rules
+    }
+
     struct Result: Sendable {
         /// The keys of the snapshot that have not expired, and that the user may read.
         var keyCount = 0
         var unreadableCount = 0
-        var repairedCount = 0
+        var repaired: [Key] = []
         /// The keys that the cluster lacks, or has with another value or expiry.
         var differing: [Key] = []
         var libraries: Set<[UInt8]> = []
+        var definitions = Definitions()
+        var rules = CompactionRules()
 
         /// A sentence after a space, or nothing.
         var unreadableText: String {
@@ -31,7 +40,7 @@ struct Comparison: SnapshotConsumer {
 
     private var result = Result()
     private let cluster: KeyWriter
-    private let repairs: Bool
+    private let repairs: Repair
     private let inspector = PayloadInspector()
     private var batch: [StoredKey] = []
     private var batchByteCount = 0
@@ -41,13 +50,11 @@ struct Comparison: SnapshotConsumer {
 
     /// Compares all shards.
     ///
-    /// - Parameters:
-    ///   - repairing: whether a key that differs is stored once more, and counts only if it still differs then.
-    ///   - onPiece: as for `SnapshotSource.read`.
+    /// - Parameter onPiece: as for `SnapshotSource.read`.
     static func run(
         _ sources: [some SnapshotSource],
         with cluster: RemoteCluster,
-        repairing: Bool,
+        repairing: Repair,
         onPiece: @escaping @Sendable (Int) throws -> Void
     ) throws -> Result {
         let results = concurrently(sources, width: 4) { source in
@@ -62,25 +69,29 @@ struct Comparison: SnapshotConsumer {
             let part = try result.get()
             total.keyCount += part.keyCount
             total.unreadableCount += part.unreadableCount
-            total.repairedCount += part.repairedCount
+            total.repaired += part.repaired
+            total.definitions.merge(part.definitions)
+            total.rules.merge(part.rules)
             total.differing += part.differing
             total.libraries.formUnion(part.libraries)
         }
     }
 
-    private init(cluster: KeyWriter, repairs: Bool) {
+    private init(cluster: KeyWriter, repairs: Repair) {
         self.cluster = cluster
         self.repairs = repairs
     }
 
     mutating func add(_ stored: StoredKey) throws {
         guard stored.expiry ?? .max > Clock.unixMilliseconds() else { return }
+        result.rules.add(stored, inspector)
         batch.append(stored)
         batchByteCount += stored.payload.count
         if batch.count >= 2000 || batchByteCount >= 4 << 20 { try finish() }
     }
 
     mutating func add(library: [UInt8]) { result.libraries.insert(library) }
+    mutating func add(definitions: [Request]) { result.definitions.add(definitions) }
 
     mutating func finish() throws {
         var (differing, unreadableCount) = try compare(batch)
@@ -88,11 +99,14 @@ struct Comparison: SnapshotConsumer {
         result.unreadableCount += unreadableCount
         batch = []
         batchByteCount = 0
-        if repairs, !differing.isEmpty {
-            try differing.forEach(cluster.restore)
+        let start = differing.partition {
+            repairs == .all || repairs == .rules && inspector.compactionDestinations(of: $0.payload) != nil
+        }
+        if case let repaired = Array(differing[start...]), !repaired.isEmpty {
+            try repaired.forEach(cluster.restore)
             try cluster.flush()
-            result.repairedCount += differing.count
-            differing = try compare(differing).differing
+            result.repaired += repaired.map(\.key)
+            differing[start...] = try compare(repaired).differing[...]
         }
         result.differing += differing.map(\.key)
     }
@@ -106,7 +120,9 @@ struct Comparison: SnapshotConsumer {
             guard stored.expiry ?? .max > time else { return false }
             guard let payload = replies[0].bytes else { return inspector.digest(of: stored.payload, at: time) != "" }
             // Servers before version 7 cannot tell the time.
-            if let expiry = replies[1].integer, Int64(expiry) != stored.expiry ?? -1 { return true }
+            if let expiry = replies[1].integer, stored.isExpiryKnown, Int64(expiry) != stored.expiry ?? -1 {
+                return true
+            }
             // The last bytes have the version of the format, and a checksum.
             guard payload.dropLast(10) != stored.payload.dropLast(10) else { return false }
             return inspector.digest(of: payload, at: time) != inspector.digest(of: stored.payload, at: time)

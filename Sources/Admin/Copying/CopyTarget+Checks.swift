@@ -11,6 +11,7 @@ extension CopyTarget {
     func require(_ inventory: Inventory) throws -> String {
         try require(databases: inventory.databases)
         if !inventory.libraries.isEmpty { try rights.requireOnAll([["FUNCTION", "LOAD", "REPLACE", ""]]) }
+        try require(inventory.definitions)
         let replacedShare = flushes ? 0 : try presentShare(of: inventory.samples.values)
         var totalRoom: Int? = 0
         for owner in survey.owners {
@@ -49,6 +50,18 @@ extension CopyTarget {
             try connection.select(forCopy: last)
             try connection.select(0)
         }
+    }
+
+    private func require(_ definitions: Definitions) throws {
+        try definitions.requireAgreement()
+        guard !definitions.isEmpty else { return }
+        // These fail or change nothing, even if they run.
+        let probes: [Request] = [
+            ["FT._CREATEIFNX", "", "NEVER", "", ""], ["FT.SYNUPDATE", "\0", "", ""], ["FT.ALIASUPDATE", "", "\0"],
+            ["FT.DICTADD", "", ""],
+        ]
+        let names = Set((definitions.indexes.flatMap(\.commands) + definitions.dictionaries).map { $0.words[0] })
+        try rights.requireOnAll(probes.filter { names.contains($0.words[0]) } + [["FT._DROPINDEXIFX", "\0"]])
     }
 
     private func require(payloadOf byteCount: Int, on owner: Survey.Node) throws {

@@ -16,6 +16,10 @@ struct CopyTarget: Sendable {
         self.options = options
         survey = try Self.wholeSurvey(of: cluster)
         rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, flushing: options.flushes)
+        guard flushes, try !cluster.connection(to: survey.owners[0]).attempt("FT._LIST").elements.isEmpty else {
+            return
+        }
+        try rights.requireOnAll([["FT._DROPINDEXIFX", "\0"]])
     }
 
     var flushes: Bool { options.flushes }
@@ -48,6 +52,7 @@ struct CopyTarget: Sendable {
         var survey = try Self.wholeSurvey(of: cluster)
         if let inventory {
             for owner in survey.owners { try tryWrites(of: inventory.specimens.values, on: owner) }
+            try tryCreating(inventory.definitions, in: survey)
             try load(inventory.libraries, into: survey)
         }
         reporter.expect(
@@ -63,6 +68,7 @@ struct CopyTarget: Sendable {
             (flushed, survey) = (survey, try Self.wholeSurvey(of: cluster))
         }
         if flushes { try dropIndexes(on: survey) }
+        if let inventory { try adopt(inventory.definitions, replacesUnknown: true) }
         return TargetWatch(cluster, since: survey, allowingEvictions: options.allowsEvictions)
     }
 

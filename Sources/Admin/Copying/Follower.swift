@@ -14,6 +14,7 @@ final class Follower: Sendable {
         /// Whether no key waits to be copied again.
         var isExact = false
         var writeCount = 0
+        var definitionChangeCount = 0
         /// The keys that the cluster had before, and that the source does not have.
         var extraKeyCount = 0
     }
@@ -22,6 +23,7 @@ final class Follower: Sendable {
     private let target: CopyTarget
     private let present: Set<Key>
     private let tally: ProgressCounter
+    private let creation: IndexCreation
     private let shared = Mutex<Result<State, any Error>>(.success(State()))
     /// The keys that must be copied again.
     private let distrusted = Mutex<[Key]>([])
@@ -32,7 +34,14 @@ final class Follower: Sendable {
     private static let mostChangedKeys = 100_000
 
     /// - Parameter present: the keys of the shard's slots that the target has before the import.
-    init(_ shard: ImportSource.Shard, into target: CopyTarget, present: Set<Key>, _ tally: ProgressCounter) {
+    init(
+        _ shard: ImportSource.Shard,
+        into target: CopyTarget,
+        present: Set<Key>,
+        _ tally: ProgressCounter,
+        _ creation: IndexCreation
+    ) {
+        self.creation = creation
         self.shard = shard
         self.target = target
         self.present = present
@@ -71,7 +80,7 @@ final class Follower: Sendable {
 
     private func run(_ stream: SnapshotStream) throws {
         let writer = try KeyWriter(entry: target.cluster.entry, target.cluster.access)
-        let reader = SnapshotReader(shard.address.description, slots: shard.slots)
+        let reader = shard.makeReader()
         var loader = SnapshotLoader(to: writer, present: present)
         try stream.read { piece in
             let count = loader.keyCount
@@ -79,6 +88,7 @@ final class Follower: Sendable {
             tally.add(loader.keyCount - count)
         }
         try reader.finish(&loader)
+        try creation.adopt(loader.definitions)
         let source = RemoteCluster(entry: shard.address, shard.access)
         var forwarder = ChangeForwarder(
             from: source,
@@ -107,6 +117,7 @@ final class Follower: Sendable {
                 offset: forwarder.offset,
                 isExact: forwarder.isExact,
                 writeCount: forwarder.writeCount,
+                definitionChangeCount: forwarder.definitionChangeCount,
                 extraKeyCount: forwarder.extraKeyCount
             )
             distrusted.withLock { distrusted in
@@ -119,5 +130,18 @@ final class Follower: Sendable {
                 )
             }
         }
+    }
+}
+
+/// Gives the cluster the definitions of the first snapshot that has arrived. They may be newer than the plan. Those of a
+/// later snapshot could undo a change that has been passed on already.
+final class IndexCreation: Sendable {
+    private let target: CopyTarget
+    private let isDone = Mutex(false)
+
+    init(_ target: CopyTarget) { self.target = target }
+
+    func adopt(_ definitions: Definitions) throws {
+        try isDone.withLock { if !exchange(&$0, with: true) { try target.adopt(definitions) } }
     }
 }

@@ -13,7 +13,12 @@ extension RemoteCluster {
         _ reporter: any Reporter
     ) throws -> Change {
         let target = try CopyTarget(self, options)
-        let source = try ImportSource(address, sourceAccess, into: target.survey)
+        let source = try ImportSource(
+            address,
+            sourceAccess,
+            into: target.survey,
+            skipsModuleData: options.skipsModuleData
+        )
         try target.require(databases: source.databases)
         try target.rights.requireOnAll(options.flushes ? [] : [["SCAN", 0]])
         _ = try source.offsets()
@@ -31,7 +36,7 @@ extension RemoteCluster {
             source.shards.count == 1
             ? "\(source.shards[0].address)" : "the \(counted(source.shards.count, "shard")) of \(address)"
         let steps =
-            [
+            try target.plan(for: inventory?.definitions ?? Definitions()) + [
                 "Copy \(counted(source.keyCount, "key")) from \(servers) (\(source.product)).",
                 "Follow the changes of the source.",
             ] + (target.verifies ? ["Compare all keys with the source when it gets no more writes."] : [])
@@ -44,8 +49,15 @@ extension RemoteCluster {
             }.map { try $0.get() }
             let watch = try target.prepare(for: inventory, reporter)
             let tally = ProgressCounter(title: "Copying", total: source.keyCount, unit: "keys", reporter)
+            let creation = IndexCreation(target)
             let followers = source.shards.map { shard in
-                Follower(shard, into: target, present: present.filter { shard.slots.contains($0.slot) }, tally)
+                Follower(
+                    shard,
+                    into: target,
+                    present: present.filter { shard.slots.contains($0.slot) },
+                    tally,
+                    creation
+                )
             }
             defer { for follower in followers { follower.stop() } }
             reporter.expect(ImportWatch.unfinished)
@@ -57,11 +69,13 @@ extension RemoteCluster {
                 present: present,
                 mayCopyAgain: missingRight == nil,
                 reporter: reporter,
-                targetWatch: watch
+                targetWatch: watch,
+                hasRules: inventory?.rules.isEmpty == false
             )
             try supervision.run(untilIdle: untilIdle)
         }
         change.remarks = [sizes, missingRight].compactMap { $0 } + target.remarks
+        change.remarks += try (inventory?.remarks ?? []) + source.differences(from: target)
         return change
     }
 

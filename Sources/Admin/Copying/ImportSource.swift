@@ -10,10 +10,15 @@ struct ImportSource: Sendable {
         let slots: SlotSet
         let info: InfoFields
         let access: Access
+        let skipsModuleData: Bool
+
+        func makeReader() -> SnapshotReader {
+            SnapshotReader(address.description, slots: slots, skipsModuleData: skipsModuleData)
+        }
 
         func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
             let stream = try SnapshotStream(Connection(to: address, access), for: .comparison)
-            let reader = SnapshotReader(address.description, slots: slots)
+            let reader = makeReader()
             try stream.read { piece in
                 try reader.read(piece, into: &consumer)
                 try onPiece(piece.count)
@@ -26,13 +31,26 @@ struct ImportSource: Sendable {
     let remote: RemoteCluster
     let product: String
     private let isCluster: Bool
+    private let sentinel: NodeAddress?
 
-    init(_ address: NodeAddress, _ access: Access, into target: Survey) throws {
-        remote = RemoteCluster(entry: address, access)
+    /// - Parameter entry: a server, a node of a cluster, or a Sentinel.
+    init(_ entry: NodeAddress, _ access: Access, into target: Survey, skipsModuleData: Bool) throws {
+        remote = RemoteCluster(entry: entry, access)
+        let facts = try remote.connection(to: entry).info()
+        sentinel = [facts["redis_mode"], facts["server_mode"]].contains("sentinel") ? entry : nil
+        let address = sentinel == nil ? entry : try Self.primary(watchedBy: remote.connection(to: entry))
         let info = try remote.connection(to: address).info()
         (product, isCluster) = (info.product, info["cluster_enabled"] == "1")
         guard isCluster else {
-            shards = [Shard(address: address, slots: SlotSet(0..<slotCount), info: info, access: access)]
+            shards = [
+                Shard(
+                    address: address,
+                    slots: SlotSet(0..<slotCount),
+                    info: info,
+                    access: access,
+                    skipsModuleData: skipsModuleData
+                )
+            ]
             return
         }
         let survey = try remote.steadySurvey()
@@ -41,7 +59,37 @@ struct ImportSource: Sendable {
             throw AdminError("\(address) is a node of this cluster.")
         }
         guard survey.openSlots.isEmpty else { throw AdminError("The source has open slots. Finish their moves first.") }
-        shards = survey.owners.map { Shard(address: $0.address, slots: $0.line.slots, info: $0.info, access: access) }
+        shards = survey.owners.map {
+            Shard(
+                address: $0.address,
+                slots: $0.line.slots,
+                info: $0.info,
+                access: access,
+                skipsModuleData: skipsModuleData
+            )
+        }
+    }
+
+    private static func primary(watchedBy sentinel: Connection) throws -> NodeAddress {
+        let primaries = try sentinel.call("SENTINEL", "MASTERS").elements.map(\.fields).map { fields in
+            let (host, port) = (fields["ip"]?.text ?? "", fields["port"]?.text ?? "")
+            return (
+                name: fields["name"]?.text ?? "", address: host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+            )
+        }
+        if primaries.count == 1, let address = NodeAddress(primaries[0].address) { return address }
+        guard !primaries.isEmpty else { throw AdminError("The Sentinel \(sentinel.address) watches no primary.") }
+        throw AdminError(
+            "\(sentinel.address) is a Sentinel. Name the address of one of its primaries: \(listed(primaries.map { "\($0.name) at \($0.address)" }))."
+        )
+    }
+
+    /// Sentences about the users and directives that the cluster lacks.
+    func differences(from target: CopyTarget) throws -> [String] {
+        let nodes = try target.settings()
+        return Set(
+            try shards.flatMap { try ServerSettings(of: remote.connection(to: $0.address)).differences(from: nodes) }
+        ).sorted()
     }
 
     var keyCount: Int { shards.reduce(0) { $0 + $1.info.keyCount } }
@@ -52,7 +100,8 @@ struct ImportSource: Sendable {
     /// Whether the source may have values of types that only a module knows.
     func mayHaveModules() throws -> Bool {
         let reply = try remote.connection(to: shards[0].address).attempt("MODULE", "LIST")
-        return reply.errorKind == .noPermission || !reply.elements.isEmpty
+        // Hosted services disable the command.
+        return reply.error != nil || !reply.elements.isEmpty
     }
 
     /// Returns a sentence if the user lacks a right that following the changes may need.
@@ -91,6 +140,9 @@ struct ImportSource: Sendable {
 
     /// Throws if slots have moved or a replica has taken over. Each follower knows only the keys of its slots.
     func requireSameSlots() throws {
+        if let sentinel, try Self.primary(watchedBy: remote.connection(to: sentinel)) != shards[0].address {
+            throw AdminError("The Sentinels have chosen another primary. Run the import again with --flush.")
+        }
         guard isCluster else { return }
         let survey = try remote.survey()
         guard survey.openSlots.isEmpty, survey.owners.map(\.address) == shards.map(\.address),

@@ -25,6 +25,14 @@ struct ImportWatch {
     var targetWatch: TargetWatch
     /// The cluster at the last comparison of all keys; nil after a failover.
     var compared: Survey?
+    /// Whether the source has compaction rules. Their destinations change without a command that names them.
+    var hasRules: Bool
+    /// The changes of definitions before the last snapshot that was compared.
+    var definitionChangeCount = 0
+    /// The keys that are being copied again, and must be compared afterwards.
+    var recopied: [Key] = []
+    /// The number of times in a row that such keys have differed.
+    var failedRepairCount = 0
 
     private var reservation: String { target.options.allowsEvictions ? ", except for evicted keys" : "" }
 
@@ -60,8 +68,10 @@ struct ImportWatch {
                 verified = try verify(writeCount: writeCount)
                 phase = .verified
             case .verified where hasWritten || verified?.hasSamePrimaries(as: survey) != true: phase = .following
+            case .verified where isQuiet && !recopied.isEmpty: try compareRecopied()
             case .verified where isQuiet:
                 guard verified?.hasSamePrimaries(as: try targetWatch.settle()) == true else { continue }
+                try source.differences(from: target).forEach(reporter.note)
                 if case let extra = states.reduce(0, { $0 + $1.extraKeyCount }), extra > 0 {
                     reporter.note("The cluster also has \(counted(extra, "key")) that the source lacks.")
                 }
@@ -95,41 +105,97 @@ struct ImportWatch {
     /// - Returns: the state of the cluster before that; nil if it must be tried again.
     private mutating func verify(writeCount: Int) throws -> Survey? {
         let survey = try targetWatch.settle()
+        let changeCount = try followers.reduce(0) { $0 + (try $1.state().definitionChangeCount) }
+        let needsSnapshot = hasRules || changeCount != definitionChangeCount
+        failedRepairCount = 0
         guard target.verifies else {
             try requireNoFailover()
+            guard needsSnapshot, writeCount > 0 else { return survey }
+            do {
+                try conclude(RuleCopier.run(source.shards, with: target.cluster), after: changeCount)
+            } catch is SourceHasChanged { return nil }
             return survey
         }
         let changed = followers.compactMap { $0.takeChangedKeys() }
         // A snapshot is a burden for the source, so one is enough for a source that rests now and then.
-        if mayCopyAgain, changed.count == followers.count, compared?.hasSamePrimaries(as: survey) == true {
+        if mayCopyAgain, !needsSnapshot, changed.count == followers.count,
+            compared?.hasSamePrimaries(as: survey) == true
+        {
             for (follower, keys) in zip(followers, changed) { follower.distrust(Array(keys)) }
+            recopied = Array(Set(recopied + changed.joined()))
             let count = changed.reduce(0) { $0 + $1.count }
             reporter.note("Copying again: \(counted(count, "key")) that the source has changed since.")
             return survey
         }
-        do { try compareAll(in: survey, writeCount: writeCount) } catch is SourceHasChanged { return nil }
+        compared = nil
+        do { try compareAll(in: survey, writeCount: writeCount, changeCount: changeCount) } catch is SourceHasChanged {
+            return nil
+        }
         compared = survey
         return survey
     }
 
     /// Compares a new snapshot of the source with the cluster.
-    private func compareAll(in survey: Survey, writeCount: Int) throws {
+    private mutating func compareAll(in survey: Survey, writeCount: Int, changeCount: Int) throws {
         let tally = ProgressCounter(title: "Verifying", total: nil, unit: "bytes", reporter)
-        let result = try Comparison.run(source.shards, with: target.cluster, repairing: false) { [self] in
+        let result = try Comparison.run(source.shards, with: target.cluster, repairing: .rules) { [self] in
             tally.add($0)
             // A key that changes meanwhile differs from the snapshot.
             guard try mayCopyAgain || followers.reduce(0, { $0 + (try $1.state().writeCount) }) == writeCount else {
                 throw SourceHasChanged()
             }
         }
+        try conclude(result, after: changeCount)
         try target.requireLibraries(result.libraries, in: survey)
         if result.unreadableCount > 0 { try requireNoFailover() }
         if targetWatch.hasSeenFailover { try requireNoLostDeletion() }
+        // DUMP cannot repair the series of a rule.
+        guard Set(result.repaired).isDisjoint(with: result.differing) else {
+            guard try followers.reduce(0, { $0 + (try $1.state().writeCount) }) == writeCount else {
+                throw SourceHasChanged()
+            }
+            throw AdminError(
+                "The cluster has not kept the series of compaction rules. It differs in \(result.differenceText)."
+            )
+        }
         for follower in followers { follower.distrust(result.differing) }
+        recopied = result.differing
         reporter.note(
             "Compared \(counted(result.keyCount, "key")) with the source.\(result.unreadableText)"
                 + (result.differing.isEmpty ? "" : " Copying again: \(result.differenceText).")
         )
+    }
+
+    /// Compares what a new snapshot has beside its keys.
+    ///
+    /// - Parameter changeCount: the changes of definitions before the snapshot.
+    private mutating func conclude(_ result: Comparison.Result, after changeCount: Int) throws {
+        // The source may have deleted a key after the snapshot from which it was repaired.
+        let deleted = mayCopyAgain ? try source.lacking(result.repaired) : []
+        for follower in followers { follower.distrust(deleted) }
+        guard try followers.reduce(0, { $0 + (try $1.state().definitionChangeCount) }) == changeCount else {
+            throw SourceHasChanged()
+        }
+        try result.definitions.requireAgreement()
+        try target.verify(result.definitions, reporter)
+        result.rules.remarks.forEach(reporter.note)
+        hasRules = !result.rules.isEmpty
+        definitionChangeCount = changeCount
+    }
+
+    /// A key may differ by a write that has not arrived yet, so only a lasting difference is an error.
+    private mutating func compareRecopied() throws {
+        let dumps = source.shards.map { KeyDumps(shard: $0, keys: recopied) }
+        let result = try Comparison.run(dumps, with: target.cluster, repairing: .nothing) { _ in }
+        recopied = result.differing
+        guard !recopied.isEmpty else { return reporter.note("Compared \(counted(result.keyCount, "key")) again.") }
+        failedRepairCount += 1
+        guard failedRepairCount < 3 else {
+            throw AdminError(
+                "After three repairs, the cluster still differs from the source: \(result.differenceText). Stop the clients that write to the cluster."
+            )
+        }
+        for follower in followers { follower.distrust(recopied) }
     }
 
     private func requireNoFailover() throws {

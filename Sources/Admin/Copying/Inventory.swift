@@ -2,6 +2,8 @@
 
 internal import ApusCluster
 internal import ApusFeatures
+internal import ApusLink
+internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
 
@@ -14,13 +16,26 @@ struct Inventory: Sendable {
     private(set) var hasPermanentKey = false
     private(set) var databases: Set<Int> = []
     private(set) var libraries: Set<[UInt8]> = []
+    private(set) var definitions = Definitions()
+    private(set) var rules = CompactionRules()
+    /// The first names of what is left out, and the number of all.
+    private var omissions = (names: [String](), count: 0)
+    /// The slots of which several sources have keys.
+    private(set) var sharedSlots = SlotSet()
     /// The smallest payload of each type, by the number of the type in the file.
-    private(set) var specimens: [UInt8: [UInt8]] = [:]
+    private(set) var specimens: [UInt64: [UInt8]] = [:]
     private(set) var largestPayloadByteCount = 0
     /// One key of each slot.
     private(set) var samples: [Int: Key] = [:]
 
     var byteCount: Int { slotBytes.reduce(0, +) }
+    var keyCount: Int { slotKeyCounts.reduce(0, +) }
+
+    /// Sentences about all that will not be in the cluster as it is in the source.
+    var remarks: [String] {
+        (omissions.names.isEmpty
+            ? [] : ["Left out: \(listed(omissions.names, separator: "; ", total: omissions.count))."]) + rules.remarks
+    }
 
     /// The memory that a primary needs for the keys of its slots. Redis and Valkey need more for each key.
     func byteCount(on owner: Survey.Node) -> Int {
@@ -47,6 +62,10 @@ struct Inventory: Sendable {
             libraries.formUnion(part.libraries)
             specimens.merge(part.specimens) { $0.count <= $1.count ? $0 : $1 }
             largestPayloadByteCount = max(largestPayloadByteCount, part.largestPayloadByteCount)
+            definitions.merge(part.definitions)
+            rules.merge(part.rules)
+            omissions = (omissions.names + part.omissions.names, omissions.count + part.omissions.count)
+            sharedSlots.formUnion(SlotSet(part.samples.keys.filter { samples[$0] != nil }))
             samples.merge(part.samples) { $1 }
         }
     }
@@ -63,7 +82,7 @@ struct Inventory: Sendable {
         mutating func add(_ stored: StoredKey) throws {
             let (key, payload, slot) = (stored.key, stored.payload, stored.key.slot)
             guard let byteCount = inspector.byteCount(of: payload, key: key.name, expiry: stored.expiry) else {
-                throw AdminError("The value of the key \(key) is damaged.")
+                throw AdminError("The value of the key \(key) is damaged: \(inspector.fault(of: payload) ?? "").")
             }
             if stored.expiry ?? .max > now {
                 inventory.slotBytes[slot] += byteCount
@@ -73,8 +92,10 @@ struct Inventory: Sendable {
             }
             if stored.expiry == nil { inventory.hasPermanentKey = true }
             inventory.databases.insert(key.database)
-            if payload.count < inventory.specimens[payload[0]]?.count ?? .max {
-                inventory.specimens[payload[0]] = payload
+            inventory.rules.add(stored, inspector)
+            let type = payload.withBytes(DumpPayload.typeNumber)
+            if payload.count < inventory.specimens[type]?.count ?? .max {
+                inventory.specimens[type] = payload
             }
             inventory.largestPayloadByteCount = max(inventory.largestPayloadByteCount, payload.count)
             inventory.samples[slot] = key
@@ -84,6 +105,13 @@ struct Inventory: Sendable {
         }
 
         mutating func add(library: [UInt8]) { inventory.libraries.insert(library) }
+        mutating func add(definitions: [Request]) { inventory.definitions.add(definitions) }
+
+        mutating func leaveOut(_ subject: String) {
+            guard inventory.omissions.names.last != subject else { return }
+            if inventory.omissions.names.count < 100 { inventory.omissions.names.append(subject) }
+            inventory.omissions.count += 1
+        }
 
         mutating func finish() throws { try rights.require(keys: exchange(&unchecked, with: [])) }
     }

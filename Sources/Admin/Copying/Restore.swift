@@ -1,24 +1,33 @@
-// Sends the keys of a backup to their present owners, so the cluster may have any size.
+// Sends the keys of a backup or of RDB files to their present owners, so the cluster may have any size.
 
 internal import ApusCluster
 internal import ApusSystem
 internal import Glibc
 
 extension RemoteCluster {
-    /// Verifies the files of a backup, checks that the cluster can take them, and plans to restore them.
-    package func restoring(from folder: String, _ options: CopyOptions, _ reporter: any Reporter) throws -> Change {
-        let manifest = try BackupManifest(in: folder)
+    /// Verifies RDB files, checks that the cluster can take them, and plans to restore them.
+    ///
+    /// - Parameter paths: the folder of a backup, or plain files.
+    package func restoring(from paths: [String], _ options: CopyOptions, _ reporter: any Reporter) throws -> Change {
+        let manifest = paths.count == 1 && Files.isFolder(paths[0]) ? try BackupManifest(in: paths[0]) : nil
+        let files =
+            try manifest?.shards.map { try SnapshotFile("\(paths[0])/\($0.file)", of: $0, options) }
+            ?? paths.map { try SnapshotFile($0, options) }
         let target = try CopyTarget(self, options)
-        let files = manifest.shards.map { BackupFile(shard: $0, folder: folder) }
         @Sendable func tally(_ title: String, _ reporter: any Reporter) -> ProgressCounter {
-            ProgressCounter(title: title, total: manifest.byteCount, unit: "bytes", reporter)
+            ProgressCounter(title: title, total: files.reduce(0) { $0 + $1.byteCount }, unit: "bytes", reporter)
         }
         let inventory = try Inventory(of: files, for: target, tally("Verifying the backup", reporter))
+        let repeatedCount = try RepeatedKeys.count(in: files, slots: inventory.sharedSlots)
         let sizes = try target.require(inventory)
+        let (keys, parts) = (
+            counted(manifest?.keyCount ?? inventory.keyCount - repeatedCount, "key"),
+            counted(files.count, manifest == nil ? "file" : "shard")
+        )
         let steps =
-            [
-                "Restore about \(counted(manifest.keyCount, "key")) of \(counted(manifest.shards.count, "shard")) into \(counted(target.survey.owners.count, "shard"))."
-            ] + (target.verifies ? ["Compare all keys with the backup."] : [])
+            try target.plan(for: inventory.definitions)
+            + ["Restore about \(keys) of \(parts) into \(counted(target.survey.owners.count, "shard"))."]
+            + (target.verifies ? ["Compare all keys with the backup."] : [])
         var change = Change(plan: target.plan + steps) { [self] reporter in
             var watch = try target.prepare(for: inventory, reporter)
             let restoring = tally("Restoring", reporter)
@@ -26,7 +35,7 @@ extension RemoteCluster {
                 var loader = SnapshotLoader(to: try KeyWriter(entry: entry, access))
                 try file.read(into: &loader, onPiece: restoring.add)
                 return loader.keyCount - loader.expiredCount
-            }.reduce(0) { $0 + (try $1.get()) }
+            }.reduce(-repeatedCount) { $0 + (try $1.get()) }
             let remark = try target.conclude(files, inventory, keyCount: keyCount, &watch, reporter) {
                 tally("Comparing", reporter)
             }
@@ -34,9 +43,10 @@ extension RemoteCluster {
         }
         let expired = inventory.expiredCount
         change.remarks =
-            ["The backup was taken \(timeText(manifest.unixMilliseconds)).", sizes]
+            [manifest.map { "The backup was taken \(timeText($0.unixMilliseconds))." }, sizes].compactMap { $0 }
             + (expired == 0 ? [] : ["Left out: \(counted(expired, "key")) whose time to live has ended."])
             + target.remarks
+        change.remarks += inventory.remarks + ServerSettings.remarks(onUsers: manifest?.users, try target.settings())
         return change
     }
 }
@@ -46,7 +56,7 @@ extension CopyTarget {
     ///
     /// - Returns: the end of the sentence that reports the restored keys.
     fileprivate func conclude(
-        _ files: [BackupFile],
+        _ files: [SnapshotFile],
         _ inventory: Inventory,
         keyCount: Int,
         _ watch: inout TargetWatch,
@@ -59,8 +69,12 @@ extension CopyTarget {
         while verifies, compared?.hasSamePrimaries(as: survey) != true {
             let tally = newTally()
             // Without a failover, a difference is the write of a client, which must stay.
-            result = try Comparison.run(files, with: cluster, repairing: watch.hasSeenFailover) { tally.add($0) }
-            if result.repairedCount > 0 { reporter.note("Restored \(counted(result.repairedCount, "key")) once more.") }
+            result = try Comparison.run(files, with: cluster, repairing: watch.hasSeenFailover ? .all : .nothing) {
+                tally.add($0)
+            }
+            if !result.repaired.isEmpty {
+                reporter.note("Restored \(counted(result.repaired.count, "key")) once more.")
+            }
             (compared, survey) = (survey, try watch.settle())
         }
         guard result.differing.isEmpty else {
@@ -70,6 +84,7 @@ extension CopyTarget {
             throw AdminError("All keys were sent, but the cluster differs from the backup: \(result.differenceText).")
         }
         try requireLibraries(inventory.libraries, in: survey)
+        try verify(inventory.definitions, reporter)
         let isProven = verifies && result.unreadableCount == 0
         // The successor of a primary may also have missed the deletion of the former keys.
         guard !watch.hasSeenFailover || isProven && (!flushes || survey.keyCount <= keyCount) else {

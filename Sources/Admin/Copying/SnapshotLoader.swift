@@ -1,4 +1,4 @@
-// Stores the contents of a snapshot in a cluster, with RESTORE, FUNCTION LOAD and the commands that create indexes.
+// Stores the keys and libraries of a snapshot in a cluster, with RESTORE and FUNCTION LOAD.
 
 internal import ApusLink
 internal import ApusSystem
@@ -9,6 +9,7 @@ struct SnapshotLoader: SnapshotConsumer {
     private(set) var expiredCount = 0
     /// The keys that the cluster had before, and that the snapshot has not replaced.
     private(set) var extra: Set<Key>
+    private(set) var definitions = Definitions()
     private let writer: KeyWriter
 
     init(to writer: KeyWriter, present: Set<Key> = []) {
@@ -25,7 +26,7 @@ struct SnapshotLoader: SnapshotConsumer {
 
     func add(library: [UInt8]) throws { try writer.callAllPrimaries(["FUNCTION", "LOAD", "REPLACE", library]) }
 
-    func add(definition: [[UInt8]]) throws { try writer.callAllPrimaries(Request(words: definition)) }
+    mutating func add(definitions: [Request]) { self.definitions.add(definitions) }
 
     func finish() throws { try writer.flush() }
 }

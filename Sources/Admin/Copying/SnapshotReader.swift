@@ -3,8 +3,10 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusFeatures
+internal import ApusLink
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusTransactions
 
 /// A key with its value as a DUMP payload.
 struct StoredKey {
@@ -12,54 +14,74 @@ struct StoredKey {
     let payload: [UInt8]
     /// In Unix milliseconds.
     let expiry: Int64?
+    /// Servers before version 7 cannot tell the time for a single key.
+    var isExpiryKnown = true
 }
 
 /// The receiver of a snapshot's contents.
 protocol SnapshotConsumer {
     mutating func add(_ stored: StoredKey) throws
     mutating func add(library: [UInt8]) throws
-    /// Takes a command that creates an index.
-    mutating func add(definition: [[UInt8]]) throws
+    /// Takes the commands that create indexes or dictionaries.
+    mutating func add(definitions: [Request]) throws
+    /// Takes the name of something that the snapshot has, and that is not copied.
+    mutating func leaveOut(_ subject: String)
     /// Called after the last key.
     mutating func finish() throws
 }
 
 extension SnapshotConsumer {
-    func add(definition: [[UInt8]]) {}
+    func add(library: [UInt8]) {}
+    func add(definitions: [Request]) {}
+    func leaveOut(_ subject: String) {}
+    func finish() {}
 }
 
-struct SnapshotReader {
+final class SnapshotReader {
     private let origin: String
-    private let slots: SlotSet
-    private let reader = RDBFileReader(
-        RDBReadingRules(
-            valueTypes: Feature.allValueTypes,
-            moduleNames: Feature.allStateTypes.flatMap { $0.moduleNames }
-        )
-    )
+    private var slots: SlotSet
+    private let skipsModuleData: Bool
+    private let reader: RDBFileReader
+    private let inspector = PayloadInspector()
 
     /// - Parameters:
     ///   - origin: the name of the file or the node, for errors.
     ///   - slots: the slots whose keys count. Other keys are leftovers of a migration, which no client could see.
-    init(_ origin: String, slots: SlotSet) {
+    init(_ origin: String, slots: SlotSet, skipsModuleData: Bool) {
         self.origin = origin
         self.slots = slots
+        self.skipsModuleData = skipsModuleData
+        var rules = RDBReadingRules(
+            valueTypes: Feature.allValueTypes,
+            moduleNames: Feature.allStateTypes.flatMap { $0.moduleNames }
+        )
+        rules.skipsModuleData = true
+        reader = RDBFileReader(rules)
     }
 
     func read(_ piece: ArraySlice<UInt8>, into consumer: inout some SnapshotConsumer) throws {
         Array(piece).withBytes(reader.append)
         while let item = try reading({ () throws(RDBFileError) in try reader.next() }) {
             switch item {
+            case .key(let stored): try add(stored, to: &consumer)
             case .library(let source): try consumer.add(library: source)
-            case .moduleData(let data):
-                for words in try commands(creating: data) { try consumer.add(definition: words) }
-            case .key(let stored):
-                let key = Key(database: stored.database, name: stored.withName { $0.array })
-                guard slots.contains(key.slot) else { continue }
-                try consumer.add(StoredKey(key: key, payload: DumpPayload.encode(stored), expiry: stored.expiry))
+            case .moduleData(let data): try add(data, to: &consumer)
+            case .skippedModule(let type, let name):
+                let place = name.map { "the key \(Key(database: 0, name: $0)) has" } ?? "there are"
+                try skip("\(place) data of the module type '\(type)', which Apus does not have", &consumer)
+            case .slotImport(_, let ranges): slots = slots.subtracting(SlotSet(ranges.joined()))
+            case .fact(let name, _) where name == Record.name.requestBytes:
+                consumer.leaveOut("the transactions across shards that were open in \(origin)")
             default: continue
             }
         }
+        // `redis-cli --rdb` may leave the 40 bytes that end a snapshot on the wire.
+        guard reader.isAtEnd, !reader.rest.isEmpty, reader.rest.count > 40 || "*#".utf8.contains(reader.rest[0]) else {
+            return
+        }
+        throw AdminError(
+            "\(origin) has more data after its snapshot. If it is an append-only file, start a server on it, and import that."
+        )
     }
 
     /// Throws unless the file has ended.
@@ -68,11 +90,31 @@ struct SnapshotReader {
         try consumer.finish()
     }
 
-    private func commands(creating data: ModuleData) throws -> [[[UInt8]]] {
-        let types = Feature.allStateTypes.filter { $0.moduleNames.contains(data.name) }
-        do { return try types.flatMap { try $0.commands(creating: data) } } catch {
-            throw AdminError("Cannot read the snapshot of \(origin): \(error).")
+    private func add(_ stored: RDBKey, to consumer: inout some SnapshotConsumer) throws {
+        let key = Key(database: stored.database, name: stored.withName { $0.array })
+        guard slots.contains(key.slot) else { return }
+        let payload = DumpPayload.encode(stored)
+        if skipsModuleData, stored.isOfModule, let fault = inspector.fault(of: payload) {
+            return try skip("the key \(key) cannot be loaded: \(fault)", &consumer)
         }
+        try consumer.add(StoredKey(key: key, payload: payload, expiry: stored.expiry))
+    }
+
+    private func add(_ data: ModuleData, to consumer: inout some SnapshotConsumer) throws {
+        for type in Feature.allStateTypes where type.moduleNames.contains(data.name) {
+            let (commands, problems) = type.usableCommands(creating: data)
+            for problem in problems { try skip(problem, &consumer) }
+            try consumer.add(definitions: commands.map { Request(words: $0) })
+        }
+    }
+
+    private func skip(_ problem: String, _ consumer: inout some SnapshotConsumer) throws {
+        guard skipsModuleData else {
+            throw AdminError(
+                "Cannot read the snapshot of \(origin): \(problem). Pass --skip-module-data to copy the rest."
+            )
+        }
+        consumer.leaveOut(problem)
     }
 
     private func reading<Value>(_ body: () throws(RDBFileError) -> Value) throws -> Value {
@@ -80,7 +122,7 @@ struct SnapshotReader {
     }
 }
 
-/// A shard whose keys can be read several times: a file of a backup, or a running server.
+/// A shard whose keys can be read several times: a file, or a running server.
 protocol SnapshotSource: Sendable {
     /// - Parameter onPiece: gets the size of each piece that was read, and may end the reading by an error.
     func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws

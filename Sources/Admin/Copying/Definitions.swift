@@ -1,0 +1,45 @@
+// The search indexes and dictionaries of a snapshot, as the commands that create them.
+
+internal import ApusLink
+
+struct Definitions: Sendable {
+    struct Index: Sendable {
+        /// The first creates the index, and the others add its aliases and synonyms.
+        fileprivate(set) var commands: [Request]
+
+        var name: [UInt8] { commands[0].words[1] }
+        var title: String { "the index \(Key(database: 0, name: name))" }
+
+        func isMade(by others: [Request]) -> Bool { Set(commands.map(\.words)) == Set(others.map(\.words)) }
+    }
+
+    private(set) var indexes: [Index] = []
+    private(set) var dictionaries: [Request] = []
+    /// An index that two shards define in different ways.
+    private var disputed: Index?
+
+    var isEmpty: Bool { indexes.isEmpty && dictionaries.isEmpty }
+
+    mutating func add(_ commands: [Request]) {
+        for command in commands {
+            switch command.words[0] {
+            case "FT._CREATEIFNX".requestBytes: indexes.append(Index(commands: [command]))
+            case "FT.DICTADD".requestBytes: dictionaries.append(command)
+            default: indexes[indexes.count - 1].commands.append(command)
+            }
+        }
+    }
+
+    /// Adds those of another shard.
+    mutating func merge(_ other: Definitions) {
+        let known = Dictionary(indexes.map { ($0.name, $0) }) { $1 }
+        indexes += other.indexes.filter { known[$0.name] == nil }
+        dictionaries += other.dictionaries.filter { new in !dictionaries.contains { $0.words == new.words } }
+        disputed = disputed ?? other.indexes.first { known[$0.name]?.isMade(by: $0.commands) == false }
+    }
+
+    func requireAgreement() throws {
+        guard let disputed else { return }
+        throw AdminError("The shards of the source have different definitions of \(disputed.title).")
+    }
+}

@@ -1,0 +1,71 @@
+// The users and directives of a source, which are in no snapshot. A copy names those that the cluster lacks. It does not
+// change them, because that could lock out the cluster's clients and its own nodes.
+
+internal import ApusLink
+
+struct ServerSettings {
+    /// The rules of each user; nil if this user may not list them.
+    private let users: [String: Set<Substring>]?
+    /// Those that decide what later commands make of filters and time series.
+    private var directives: [String: String] = [:]
+
+    /// Servers of different versions list or omit these rules, with the same meaning.
+    private static let impliedRules: Set<Substring> = [
+        "sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs",
+    ]
+
+    init(of connection: Connection) throws {
+        let replies = try connection.pipeline(
+            [["ACL", "LIST"]] + ["ts-*", "bf-*", "cf-*"].map { ["CONFIG", "GET", $0] }
+        )
+        let lines = replies[0].elements.map { $0.text.split(separator: " ") }.filter { $0.count > 1 }
+        let rules = lines.map { (String($0[1]), Set($0.dropFirst(2)).subtracting(Self.impliedRules)) }
+        users = replies[0].error == nil ? Dictionary(rules) { $1 } : nil
+        for reply in replies.dropFirst() { directives.merge(reply.fields.mapValues { $0.text.lowercased() }) { $1 } }
+    }
+
+    /// Nil if they are unknown.
+    var userNames: [String]? { users?.keys.sorted() }
+
+    /// Sentences about all that the nodes of a cluster lack.
+    func differences(from nodes: [ServerSettings]) -> [String] {
+        let differing = directives.filter { name, value in
+            // Apus accepts `ts-compaction-policy`, but it has no effect.
+            name == "ts-compaction-policy"
+                ? !value.isEmpty : name != "ts-num-threads" && nodes.contains { $0.differs(in: name, from: value) }
+        }
+        return Self.remarks(onUsers: userNames, nodes) { users?[$0] == $1 }
+            + (differing.isEmpty
+                ? []
+                : [
+                    "The cluster does not follow these directives of the source: \(listed(differing.map { "\($0) \($1)" }.sorted()))."
+                ])
+    }
+
+    /// - Parameter isSame: whether a user of the cluster has the rules of the source.
+    static func remarks(
+        onUsers names: [String]?,
+        _ nodes: [ServerSettings],
+        isSame: (String, Set<Substring>) -> Bool = { _, _ in true }
+    ) -> [String] {
+        let advice = "Create them with CLUSTER EVERYWHERE ACL SETUSER, or copy the ACL file."
+        guard let names else { return ["Users are not copied, and those of the source are unknown. \(advice)"] }
+        let lacking = names.filter { name in !nodes.allSatisfy { $0.users?[name].map { isSame(name, $0) } == true } }
+        guard !lacking.isEmpty else { return [] }
+        return [
+            "Users are not copied. The cluster does not show these with the same rights and passwords: \(lacking.joined(separator: ", ")). \(advice)"
+        ]
+    }
+
+    private func differs(in name: String, from value: String) -> Bool {
+        guard let own = directives[name], own != value else { return false }
+        return Double(own) == nil || Double(own) != Double(value)
+    }
+}
+
+extension CopyTarget {
+    /// Those of each primary.
+    func settings() throws -> [ServerSettings] {
+        try cluster.survey().owners.filter(\.isUp).map { try ServerSettings(of: cluster.connection(to: $0)) }
+    }
+}
