@@ -66,6 +66,13 @@ need_python() {
     cp "$wanted" "$installed"
 }
 
+# Many programs still run redis-py 5.2, which sends other forms of some commands. It gets a folder of its own.
+need_old_redis_py() {
+    [ -d "$cache/redis-py-5.2/redis" ] ||
+        "$python" -m pip install --quiet --disable-pip-version-check --no-warn-conflicts --target "$cache/redis-py-5.2" redis==5.2.1 ||
+        fail "redis-py 5.2 could not be installed"
+}
+
 # need_peer FOLDER PROGRAM VERSION installs a server from conda-forge. Without micromamba, measurements leave that
 # server out, and tests fail.
 need_peer() {

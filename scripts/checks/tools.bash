@@ -33,7 +33,7 @@ install_tools() {
         [[ $part =~ ^(unit|simulate|package)$ ]] || need_python
         if [[ $part =~ ^(integration|races|fuzz)$ ]]; then need_valkey; fi
         if [[ $part =~ ^(integration|races|redis-py)$ ]]; then need_redis8; fi
-        if [ "$part" = integration ]; then need_prometheus; fi
+        if [ "$part" = integration ]; then need_prometheus && need_old_redis_py; fi
         if [ "$part" = install ]; then need_packing_tools; fi
     done
 }
