@@ -19,16 +19,19 @@ from gateways import Cluster, Repeater, counter, role, start_member
 from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
-PROGRAMS = ["celery_jobs.py", "rq_jobs.py", "sidekiq_jobs.rb", "lock_jobs.py", "bullmq_jobs.py"]
+PROGRAMS = ["celery_jobs.py", "rq_jobs.py", "sidekiq_jobs.rb", "lock_jobs.py", "bullmq_jobs.py {bull}"]
+PROGRAMS_WITH_UNDECLARED_KEYS = ["dramatiq_jobs.py", "bullmq_jobs.py", "rq_limited_jobs.py"]
 
 
 class Application:
-    def __init__(self, name, url, folder):
+    def __init__(self, program, url, folder):
+        name, *options = program.split()
         self.name, self.log = name, folder / f"{name}.log"
         arguments = [
             "ruby" if name.endswith(".rb") else sys.executable,
             Path(__file__).parent / "job_queues" / name,
             url,
+            *options,
         ]
         with self.log.open("w") as log:
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": log}
@@ -60,6 +63,19 @@ def run_one_round(applications):
         application.end_round()
 
 
+def run_through_changes(applications, cluster, entry, failovers):
+    """Runs rounds during planned failovers of these shards, and during a reshard."""
+    run_one_round(applications)
+    with contextlib.ExitStack() as loads:
+        for application in applications:
+            loads.enter_context(Repeater(application.run_round, step_count=1))
+        for shard in failovers:
+            cluster.fail_over(shard)
+            cluster.wait_for_rest()
+        for slots, target in ("0-2999", 1), ("8000-10922", 2), ("13000-15000", 0):
+            tool.run("move", "--node", entry, slots, "--to", cluster.primaries[target], "--yes")
+
+
 def is_idle(primary):
     before = role(primary)["master_repl_offset"]
     time.sleep(0.3)
@@ -73,15 +89,7 @@ def test_jobs_run_once_through_failovers_and_a_reshard(start, workers, tmp_path)
     with cluster.connections as stack:
         urls = [f"redis://127.0.0.1:{entry.gateway.port}/{database}" for database in range(len(PROGRAMS))]
         applications = [stack.enter_context(Application(*each, tmp_path)) for each in zip(PROGRAMS, urls, strict=True)]
-        run_one_round(applications)
-
-        with contextlib.ExitStack() as loads:
-            for application in applications:
-                loads.enter_context(Repeater(application.run_round, step_count=1))
-            cluster.fail_over(0)
-            cluster.wait_for_rest()
-            for slots, target in ("0-2999", 1), ("8000-10922", 2), ("13000-15000", 0):
-                tool.run("move", "--node", entry, slots, "--to", cluster.primaries[target], "--yes")
+        run_through_changes(applications, cluster, entry, failovers=[0])
 
         # A crash can leave the outcome of a write unknown, as on one server. So it meets workers that wait for jobs.
         wait_for(lambda: is_idle(cluster.primaries[1]), 30, what="the workers have finished their writes")
@@ -89,4 +97,17 @@ def test_jobs_run_once_through_failovers_and_a_reshard(start, workers, tmp_path)
         run_one_round(applications)
 
     assert counter(entry, "transactions") > 100
+    assert counter(entry, "cross_shard_refusals") == 0
+
+
+@pytest.mark.slow
+def test_jobs_with_undeclared_keys_run_once_through_failovers_and_a_reshard(start, workers, tmp_path):
+    cluster = Cluster([start_member(start, workers=workers) for _ in range(6)])
+    entry = cluster.replica(2)
+    url = f"redis://127.0.0.1:{entry.gateway.port}"
+    with cluster.connections as stack:
+        applications = [stack.enter_context(Application(each, url, tmp_path)) for each in PROGRAMS_WITH_UNDECLARED_KEYS]
+        run_through_changes(applications, cluster, entry, failovers=[0, 1, 2])
+        run_one_round(applications)
+
     assert counter(entry, "cross_shard_refusals") == 0
