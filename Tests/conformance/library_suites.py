@@ -1,8 +1,8 @@
-"""Runs the tests of libraries for the modules of Redis, against one server and against the gateway of three shards.
+"""Runs the tests of libraries that use modules or scripts, against one server and against the gateway of three shards.
 
 Every test must pass or skip itself, unless library_differences.txt gives a reason. The suites are not a part
-of this project. The first run installs the libraries, and downloads their source packages. The packages of LangChain
-and LangGraph have no tests for pytest, so the folder `libraries` has those.
+of this project. The first run installs the libraries, and downloads their source packages. Some packages have no
+tests for pytest, or lack their fixtures, so the folder `libraries` has those.
 
 The suites have fixed ports, and some tests connect to wrong addresses on purpose. So each server runs with its tests in
 a network namespace that has only the loopback interface.
@@ -10,6 +10,7 @@ a network namespace that has only the loopback interface.
 
 import argparse
 import contextlib
+import itertools
 import os
 import shutil
 import subprocess
@@ -33,18 +34,30 @@ FOLDER = ROOT / ".cache/libraries"
 VENV = FOLDER / "venv"
 PYTHON = VENV / "bin/python"
 MODES = ["standalone", "gateway"]
-#: redis-om's tests name this port.
-PORT = 6380
-URL = f"redis://localhost:{PORT}"
 #: The ordinary ports of the shards. redisvl's tests name the first two.
 CLUSTER_PORTS = [7000, 7001, 7002]
-#: The libraries use FT.HYBRID and expiring hash fields only if the server reports a version that has them.
-OPTIONS = ["--compatible-version", "8.8"]
+
+
+@dataclass(frozen=True)
+class Server:
+    port: int
+    options: tuple[str, ...] = ()
+
+    @property
+    def url(self) -> str:
+        return f"redis://localhost:{self.port}"
+
+
+#: redis-om's tests name this port. The libraries use FT.HYBRID and expiring hash fields only if the server reports a
+#: version that has them.
+FOR_MODULES = Server(6380, ("--compatible-version", "8.8"))
+#: The libraries with scripts run with all their defaults.
+FOR_SCRIPTS = Server(6379)
 
 
 @dataclass(frozen=True)
 class Suite:
-    #: The package that has the tests, or None if they are in `OWN_TESTS`.
+    #: The package that has the tests, or None if they are in `OWN_TESTS` or are installed with the library.
     package: str | None
     #: The arguments of pytest for a full run, and for a quick one. Quick tests do not sleep or depend on timing.
     full: list[str]
@@ -52,6 +65,12 @@ class Suite:
     #: Further arguments, for all runs and for those on a cluster.
     options: tuple[str, ...] = ()
     cluster_options: tuple[str, ...] = ()
+    server: Server = FOR_MODULES
+
+
+def any_of(*words: str) -> list[str]:
+    """Selects the tests whose names have one of the words."""
+    return ["-k", " or ".join(words)]
 
 
 def redisvl_files(*names: str) -> list[str]:
@@ -67,8 +86,11 @@ REDISVL_LEFT_OUT = redisvl_files(
     "rerankers.py",
     "vectorizers.py",
 )
-REDIS_PY_OPTIONS = ("--redis-url", URL, "--redis-mod-url", URL, "-m", "not onlycluster")
+REDIS_PY_OPTIONS = ("--redis-url", FOR_MODULES.url, "--redis-mod-url", FOR_MODULES.url, "-m", "not onlycluster")
 TYPE_TESTS = [f"tests/{folder}test_{name}.py" for folder in ("", "test_asyncio/") for name in ("bloom", "timeseries")]
+WALRUS_TESTS = ["--pyargs", "walrus.tests.__init__"]
+SAQ_TESTS = ["tests/test_queue.py::TestRedisQueue", "tests/test_job.py::TestJobRedisQueue"]
+RQ_TESTS = [f"tests/test_{name}.py" for name in ("queue", "rate_limit", "scripts", "registry", "retry", "dependencies")]
 SUITES = {
     "redis-py": Suite(
         "redis",
@@ -98,6 +120,35 @@ SUITES = {
         None, full=["test_langgraph.py"], quick=["test_langgraph.py", "-k", "not test_put and not test_get_tuple"]
     ),
     "langchain": Suite(None, full=["test_langchain.py"], quick=["test_langchain.py"]),
+    "rq": Suite("rq", full=RQ_TESTS, quick=RQ_TESTS[:3], server=FOR_SCRIPTS),
+    "dramatiq": Suite(
+        "dramatiq",
+        full=["tests/test_redis.py"],
+        quick=["tests/test_redis.py", *any_of("be_sent", "be_dead_lettered", "missing_actors", "flush_queues")],
+        # Its own options need a plugin for coverage. One test runs 16,000 failing jobs, and logs each.
+        options=("--override-ini=addopts=", "--log-disable=dramatiq.worker.WorkerThread", "--timeout=600"),
+        server=FOR_SCRIPTS,
+    ),
+    "bullmq": Suite(None, full=["test_bullmq.py"], quick=["test_bullmq.py"], server=FOR_SCRIPTS),
+    "saq": Suite(
+        "saq",
+        full=[*SAQ_TESTS, "-k", "not pandas"],
+        quick=[*SAQ_TESTS, *any_of("test_enqueue", "test_schedule", "test_sweep", "test_abort")],
+        server=FOR_SCRIPTS,
+    ),
+    "cacheops": Suite("django-cacheops", full=["tests"], quick=["tests/tests.py"], server=FOR_SCRIPTS),
+    "channels": Suite(
+        "channels-redis",
+        full=["tests/test_core.py", "tests/test_pubsub.py"],
+        quick=["tests/test_core.py", *any_of("send_receive", "test_send_", "channel_full", "repeated_group_send")],
+        server=FOR_SCRIPTS,
+    ),
+    "walrus": Suite(
+        None,
+        full=WALRUS_TESTS,
+        quick=[*WALRUS_TESTS, *any_of("TestModels", "TestArray", "TestGraph", "TestSearchIndex", "TestAutocomplete")],
+        server=FOR_SCRIPTS,
+    ),
 }
 #: Overrides the fixture with which redisvl starts a cluster in Docker.
 REDISVL_CONFTEST = "import pytest\n\n@pytest.fixture(scope='session')\ndef redis_cluster_container(): pass\n"
@@ -122,7 +173,7 @@ def install() -> None:
         shutil.copy(REQUIREMENTS, installed)
     packages = sorted({suite.package for suite in SUITES.values() if suite.package})
     if not all(source_archive(package).exists() for package in packages):
-        # pip reads their metadata with the installed hatchling, instead of installing one for each.
+        # pip reads their metadata with the installed hatchling and setuptools, instead of installing them for each.
         options = ["--no-deps", "--no-binary", ":all:", "--no-build-isolation", "--dest", str(FOLDER)]
         subprocess.run([*pip, "download", *options, *map(pinned, packages)], check=True)
 
@@ -132,7 +183,7 @@ def unpack(suite: Suite, folder: Path) -> Path:
     if not suite.package:
         shutil.copytree(OWN_TESTS, folder, ignore=shutil.ignore_patterns("__pycache__"))
         return folder
-    wanted = {"tests", "tests_sync", "schemas", "pyproject.toml"}
+    wanted = {"tests", "tests_sync", "schemas", "pyproject.toml", "pytest.ini"}
     with tarfile.open(source_archive(suite.package)) as archive:
         archive.extractall(folder, [member for member in archive if wanted & set(member.name.split("/")[1:2])])
     (source,) = folder.iterdir()
@@ -141,16 +192,19 @@ def unpack(suite: Suite, folder: Path) -> Path:
         (source / "tests_sync").rename(source / "tests")
     if suite.package == "redisvl":
         (source / "tests/integration/conftest.py").write_text(REDISVL_CONFTEST)
+    if (fixtures := OWN_TESTS / f"{suite.package}_fixtures").exists():
+        shutil.copytree(fixtures, source / "tests", dirs_exist_ok=True)
+        (source / "tests/__init__.py").touch()
     return source
 
 
 @contextlib.contextmanager
-def serving(mode: str, folder: Path) -> Iterator[None]:
+def serving(server: Server, mode: str, folder: Path) -> Iterator[None]:
     if mode == "gateway":
-        with running_cluster(folder, *OPTIONS, ports=[PORT, PORT + 1, PORT + 2, *CLUSTER_PORTS]):
+        with running_cluster(folder, *server.options, ports=[*range(server.port, server.port + 3), *CLUSTER_PORTS]):
             yield
         return
-    node = Node("apus", folder, *OPTIONS, "--enable-debug-command", "yes", port=PORT)
+    node = Node("apus", folder, *server.options, "--enable-debug-command", "yes", port=server.port)
     try:
         node.start()
         yield
@@ -166,17 +220,18 @@ def report_of(name: str, mode: str) -> Path:
 
 def run_suite(name: str, mode: str, is_quick: bool, folder: Path) -> None:
     suite, report = SUITES[name], report_of(name, mode)
-    command = [str(PYTHON), "-m", "pytest", *(suite.quick if is_quick else suite.full), *suite.options]
+    command = [str(PYTHON), "-m", "pytest", "--timeout=120", *(suite.quick if is_quick else suite.full), *suite.options]
     command += ["-p", "stand_ins", "-p", "no:cacheprovider", "-p", "no:langsmith_plugin", "--asyncio-mode=auto"]
-    command += ["--tb=short", "--timeout=120", f"--junit-xml={report}", f"--basetemp={folder / 'temporary'}"]
+    command += ["--tb=short", f"--junit-xml={report}", f"--basetemp={folder / 'temporary'}"]
     # The rest of the environment may have keys of outside services, or other addresses of Redis.
     environment = {"PATH": f"{VENV / 'bin'}:{os.defpath}", "HOME": str(folder), "PYTHONPATH": str(OWN_TESTS)}
-    environment |= {"REDIS_URL": URL, "REDIS_OM_URL": f"{URL}?decode_responses=True", "PYTHONHASHSEED": "0"}
+    url = suite.server.url
+    environment |= {"REDIS_URL": url, "REDIS_OM_URL": f"{url}?decode_responses=True", "PYTHONHASHSEED": "0"}
     if mode == "gateway":
         command += suite.cluster_options
         environment["REDIS_CLUSTER_URL"] = f"redis://localhost:{CLUSTER_PORTS[0]}"
     source = unpack(suite, folder / name)
-    assert Entry(PORT).call("FLUSHALL") == "OK"
+    assert Entry(suite.server.port).call("FLUSHALL") == "OK"
     with report.with_suffix(".log").open("w") as log:
         run = subprocess.run(command, cwd=source, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
     if run.returncode not in (0, 1):
@@ -186,10 +241,11 @@ def run_suite(name: str, mode: str, is_quick: bool, folder: Path) -> None:
 
 def run_in_namespace(mode: str, names: list[str], is_quick: bool) -> None:
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-    with tempfile.TemporaryDirectory() as folder, serving(mode, Path(folder) / "server"):
-        for name in names:
-            run_suite(name, mode, is_quick, Path(folder))
-        assert Entry(PORT).call("PING") == "PONG"
+    for server, group in itertools.groupby(names, lambda name: SUITES[name].server):
+        with tempfile.TemporaryDirectory() as folder, serving(server, mode, Path(folder) / "server"):
+            for name in group:
+                run_suite(name, mode, is_quick, Path(folder))
+            assert Entry(server.port).call("PING") == "PONG"
 
 
 def known_differences(mode: str) -> list[str]:
@@ -240,11 +296,16 @@ def main() -> int:
     install()
     modes = [arguments.mode] if arguments.mode else MODES
     runs = [(name, mode) for name in arguments.suites for mode in modes]
+    if arguments.quick and not arguments.mode:
+        # Other parts of ./test cover scripts on one server.
+        runs = [(name, mode) for name, mode in runs if mode == "gateway" or SUITES[name].server != FOR_SCRIPTS]
+    names: dict[str, list[str]] = {}
     for name, mode in runs:
         report_of(name, mode).unlink(missing_ok=True)
+        names.setdefault(mode, []).append(name)
     command = ["unshare", "--net", *(["--map-root-user"] if os.getuid() else []), sys.executable, __file__]
-    command += ["--in-namespace", *(["--quick"] if arguments.quick else []), *arguments.suites]
-    processes = {mode: subprocess.Popen([*command, "--mode", mode]) for mode in modes}
+    command += ["--in-namespace", *(["--quick"] if arguments.quick else [])]
+    processes = {mode: subprocess.Popen([*command, *names[mode], "--mode", mode]) for mode in names}
 
     total: Counter[str] = Counter()
     for mode, process in processes.items():
