@@ -21,6 +21,13 @@ extension Lease {
         if core.holdsLease != former.isHeld || !core.holdsLease { core.schedule(.healthCheck) }
     }
 
+    /// A promoted replica counts only from its next answer. If this node asked it only at the next count, a second failover
+    /// before that could end the lease.
+    mutating func requestFirstContact(with voter: NodeIndex, _ core: inout ClusterCore) {
+        guard end != nil, core.nodes.isVoter(voter), core.nodes[voter].leaseTimes.contactedAt == nil else { return }
+        contacts.request(among: [voter], needed: 1, &core)
+    }
+
     /// The conditions for this node's lease; nil if this node would need no lease even if it owned slots.
     private func leaseTerms(_ core: ClusterCore) -> Lease.Terms? {
         let ownsSlots = core.myself.isVotingPrimary

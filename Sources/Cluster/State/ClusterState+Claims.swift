@@ -73,6 +73,7 @@ extension ClusterState {
         if core.slots.hasOpenSlots { for slot in won { OpenSlotTracking.settle(slot, takenBy: claimant, &core) } }
         core.setOwner(of: won, to: claimant)
         if !won.isEmpty { core.schedule(.save) }
+        if record.isEmpty, !won.isEmpty { lease.requestFirstContact(with: claimant, &core) }
         if let predecessor { releaseHandedOverSlots(of: predecessor) }
         if !lost.isEmpty {
             core.log(.notice, "Node \(core.nodes[claimant].id) owns the slots \(lost) now, with epoch \(epoch)")
