@@ -257,6 +257,8 @@ enum DefinitionCommands {
         let deletesKeys = words.take("DD")
         // Redis adds this word for its replicas, and sends them the removals of the keys.
         _ = words.take("_FORCEKEEPDOCS")
+        // redis-py 5 sends an empty word in place of DD, and other clients KEEPDOCS.
+        if !deletesKeys, words.next?.isEmpty == true || words.next?.isWord("KEEPDOCS") == true { words.skip() }
         guard words.isAtEnd else { throw words.unknownArgument }
         let given = call.arguments[1].array
         let change: Change = { definitions in
