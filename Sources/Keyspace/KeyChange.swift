@@ -58,7 +58,9 @@ extension Keyspace {
 
     func report(_ kind: KeyChange.Kind, of entry: Entry, slot: Int, in database: Int) {
         let key = Key(bytes: entry.key, hash: environment.hasher.hash(of: entry.key), slot: slot)
-        report(.key(key, database: database, kind))
+        // Observers have not seen a tentative value. If it is committed, they learn that its key is gone.
+        let change = KeyChange.key(key, database: database, kind)
+        if undoLog?.protects(key, in: database) == true { onChange?(change) } else { report(change) }
     }
 
     /// Returns the entry of `key`, even if it has expired. Unlike a lookup, this changes nothing.

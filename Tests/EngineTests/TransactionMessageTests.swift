@@ -2,6 +2,7 @@
 // ones.
 
 import ApusCluster
+import ApusCommands
 import ApusKeyspace
 import ApusProtocol
 import Testing

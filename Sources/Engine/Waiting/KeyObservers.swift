@@ -77,7 +77,10 @@ final class KeyObservers: @unchecked Sendable {
 
     /// Reacts to a removal that no command has asked for.
     private func didRemove(_ key: Key, database: Int, _ event: KeyEvent, _ core: Core) {
-        if areNeeded || isRecorded, let tentative = executor?.frame.tentative {
+        // It is never undone, unless the tentative run itself has given the key an expiry in the past.
+        if areNeeded || isRecorded, let tentative = executor?.frame.tentative,
+            !tentative.undoLog.protects(key, in: database)
+        {
             return tentative.bypass { didRemove(key, database: database, event, core) }
         }
         core.trackRemoval(key.bytes, self)

@@ -70,6 +70,8 @@ public final class UndoLog {
         add(stored, .whole(keyspace.copy(of: entry)), keyspace)
     }
 
+    public func protects(_ key: Key, in database: Int) -> Bool { index(of: key, in: database) != nil }
+
     /// Keeps all changes.
     public func commit() {
         for index in originals.indices { originals[index].keyspace.undoLog = nil }

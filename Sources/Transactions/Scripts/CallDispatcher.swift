@@ -160,6 +160,8 @@ final class CallDispatcher {
                 (own.options, own.readers) = (template.options.subtracting(.sorts), template.readers)
                 return (node: part.node, slot: layout.keySlot(of: part.node, channel.topology.map), call: own)
             }
+            // A move has brought the keys together.
+            if calls.count == 1, template.options.contains(.sorts) { return try performOnKeys(call, template, output) }
             guard calls.contains(where: { !$0.call.subtransaction.transfers.isEmpty }) else {
                 guard layout.writeReplies(try channel.call(calls).map(\.replies), to: output) else {
                     throw .unexpectedAnswer

@@ -132,11 +132,12 @@ extension Participant {
         var result = CallResult()
         let (subtransaction, hasCopies) = (call.subtransaction, call.options.contains(.hasCopies))
         // A lock keeps its key alive, also if an earlier call has given it an expiry in the past.
-        for removal in try shard.find(
-            work.keys.filter(shard.hasExpired).map(ShardCommand.init(removing:)),
-            for: session
-        ) {
-            shard.apply(removal, isQuiet: true)
+        if case let expired = work.keys.filter(shard.hasExpired), !expired.isEmpty {
+            let (removals, mark) = (
+                try shard.find(expired.map(ShardCommand.init(removing:)), for: session), shard.reply.mark
+            )
+            shard.run([], for: session) { _ in for removal in removals { shard.apply(removal, isQuiet: true) } }
+            shard.reply.rewind(to: mark)
         }
         if !hasCopies, !subtransaction.transfers.isEmpty {
             result.copies.byteCount = byteCount(of: subtransaction.transfers.filter { $0.need == .value }.map(\.key))
