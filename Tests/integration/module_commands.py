@@ -1,4 +1,4 @@
-"""Random commands for filters, sketches and time series, with empty and tiny values, full filters and any order of options."""
+"""Random commands for filters, sketches and time series, with tiny values, full filters and any order of options."""
 
 import random
 
@@ -57,12 +57,12 @@ class Commands:
         )
 
     def counts(self) -> str:
-        key = self.key("m")
+        key, weights = self.key("m"), f"WEIGHTS {self.one(0, 1, -1)} {self.one(0, 1, 3)}"
         return self.one(
             f"CMS.INITBYDIM {key} {self.one('1 1', '5 3', '5 3', '0 1')}",
             f"CMS.INITBYPROB {key} {self.one(0.4, 0.9, 0.01)} {self.one(0.125, 0.5, 0.999, 0.001)}",
             f"CMS.INCRBY {key} {self.items(1)} {self.one(0, 1, 7, -1, 2**31)} {self.items(1)} 2",
-            f"CMS.MERGE {key} 2 {self.key('m')} {key} {self.some(f'WEIGHTS {self.one(0, 1, -1)} {self.one(0, 1, 3)}')}",
+            f"CMS.MERGE {key} 2 {self.key('m')} {key} {self.some(weights)}",
             f"CMS.QUERY {key} {self.items()}",
         )
 
@@ -95,7 +95,7 @@ class Commands:
         return self.one(0, 1, 2, 2.5, -7, 1e-300, 1e6)
 
     def series(self) -> str:
-        key = self.key("s")
+        key, policy = self.key("s"), f"ON_DUPLICATE {self.one(*POLICIES)}"
         settings = [f"DUPLICATE_POLICY {self.one(*POLICIES)}" for _ in range(2)]
         settings += [f"CHUNK_SIZE {self.one(48, 128)}", f"IGNORE {self.one(0, 50)} {self.one(0, 1.5)}"]
         settings += [f"LABELS {self.some('room hall', 'a b')}"]
@@ -106,7 +106,7 @@ class Commands:
         return self.one(
             f"TS.CREATE {key} {self.some(*creating)}",
             f"TS.ALTER {key} {self.some(*settings)}",
-            f"TS.ADD {key} {self.moment()} {self.value()} {self.some(*creating, f'ON_DUPLICATE {self.one(*POLICIES)}')}",
+            f"TS.ADD {key} {self.moment()} {self.value()} {self.some(*creating, policy)}",
             f"TS.MADD {key} {self.moment()} {self.one(1, 'nan')} {self.key('s')} {self.moment()} {self.value()}",
             f"TS.RANGE {key} - + {self.some('COUNT 3', f'AGGREGATION {self.one(*FUNCTIONS)} 50')}",
             change,
@@ -114,9 +114,10 @@ class Commands:
 
     def compacted(self) -> str:
         source, destination = f"r{self.random.randrange(2)}", self.key("t")
+        aggregation = f"{self.one(*FUNCTIONS)} {self.one(20, 75)} {self.some('7')}"
         return self.one(
             f"TS.CREATE {destination}",
-            f"TS.CREATERULE {source} {destination} AGGREGATION {self.one(*FUNCTIONS)} {self.one(20, 75)} {self.some('7')}",
+            f"TS.CREATERULE {source} {destination} AGGREGATION {aggregation}",
             *[f"TS.ADD {source} {self.time} {self.value()}"] * 5,
             f"TS.GET {destination} LATEST",
         )

@@ -1,4 +1,4 @@
-"""A change or a file of Redis has the meaning that it has there, and what Apus records means the same to all versions."""
+"""A change or a file of Redis keeps its meaning, and what Apus records means the same to all versions."""
 
 import json
 import random
@@ -103,7 +103,8 @@ def test_the_stream_of_version_1_1_keeps_its_meaning(start):
     node = start("apus", "--replicaof", "127.0.0.1", released.port)
     node.wait_for_link()
     lines = [
-        "TS.CREATE s RETENTION 0 ENCODING COMPRESSED CHUNK_SIZE 4096 DUPLICATE_POLICY block IGNORE 0 0.0 LABELS retention 7",
+        "TS.CREATE s RETENTION 0 ENCODING COMPRESSED CHUNK_SIZE 4096 DUPLICATE_POLICY block IGNORE 0 0.0"
+        " LABELS retention 7",
         "TS.ALTER s CHUNK_SIZE 48 CHUNK_SIZE 64 LABELS retention 5",
         "BF.RESERVE b 0.8 100 NONSCALING",
         'JSON.SET j $ ["a"]',

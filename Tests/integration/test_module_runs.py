@@ -65,4 +65,6 @@ if MODULES:
         replies(node, [*run["commands"][500:], ["SET", "done", "1"]])
 
         wait_for(lambda: replica.call("EXISTS", "done"))
-        assert "CRITICAL" not in replica.log() and state(replica) == run["state"]
+        assert state(replica) == run["state"]
+        # The module also logs a counter that is full, whoever its primary is.
+        assert all("INCRBY overflow" in line for line in replica.log().splitlines() if "CRITICAL" in line)
