@@ -373,6 +373,8 @@ enum ReplicationCommands {
         } else if option.isWord("node-run"), call.isClusterEnabled {
             guard let run = UInt16(value.text).flatMap(RunID.init) else { throw .notAnInteger }
             replica().run = run
+        } else if option.isWord("redis-history") {
+            // The reply OK says that this server records only forms that mean the same in Redis.
         } else if option.isWord("expected-node-id") {
             guard call.node.core.conditions.current.slotMap?.ownID?.description == value.text else {
                 throw .text("WRONGNODE This server is not that node")

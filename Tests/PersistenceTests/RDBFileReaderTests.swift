@@ -129,7 +129,7 @@ func file(_ magic: String = "REDIS0010", _ content: [UInt8]) -> [UInt8] {
             "REDIS0010", "07 016b 81 82b6a985d6ad6812 01 05 05 0161 04 0000000000000000 03 00000000 02 01 00",
             "module graphdata"
         ),
-        ("REDIS0010", "f7 81 82b6a985d6ad6812 02 01 00", "module graphdata"),
+        ("REDIS0010", "f7 81 82b6a985d6ad6812 02 01 02 01 00", "module graphdata"),
         ("REDIS0013", "f3 01 6b6d6574 02 05 00 00 016b 0176", "module key metadata"),
         ("REDIS0010", "00 016b 0176", "k: v"),
         ("REDIS0010", "f8 05 00 016b 0176", "k: v"),
@@ -194,7 +194,7 @@ func file(_ magic: String = "REDIS0010", _ content: [UInt8]) -> [UInt8] {
 
         let found = try lines(of: GoldenFile.module, rules)
 
-        #expect(found.suffix(4) == ["module graphdata g", "a: 1", "module graphdata ", "end"])
+        #expect(found.suffix(4) == ["2 keys, 0 volatile", "module graphdata g", "a: 1", "end"])
         #expect(throws: RDBFileError.self) { try lines(of: GoldenFile.module) }
     }
 

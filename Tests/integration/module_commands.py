@@ -67,7 +67,7 @@ class Commands:
         )
 
     def top(self) -> str:
-        """With the decay 1, nothing depends on chance. The counts and sizes avoid the differences of docs/sketches.md."""
+        """With the decay 1, nothing depends on chance. The sizes avoid the differences of docs/sketches.md."""
         key, item = self.key("k"), self.random.randrange(12)
         return self.one(
             f"TOPK.RESERVE {key} {self.one(1, 2, 3, 20)} {self.one(50, 200)} {self.one(3, 5)} 1",

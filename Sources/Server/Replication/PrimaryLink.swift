@@ -210,6 +210,11 @@ final class PrimaryLink: Sendable {
         // Valkey then sends the newest RDB version that this server reads. Redis refuses the option.
         if try connection.ask(["REPLCONF", "version", Product.snapshotReaderVersion]) != "+OK" {
             replication.storage.mayReplicateRedis.store(true, ordering: .relaxed)
+        } else if replication.storage.mayReplicateRedis.load(ordering: .relaxed),
+            try connection.ask(["REPLCONF", "redis-history", "yes"]) != "+OK"
+        {
+            // Apus 1.1.0 refuses this option. Its commands must keep their own meaning.
+            replication.storage.mayReplicateRedis.store(false, ordering: .relaxed)
         }
         // With this node's id, the primary can ask this replica to take over its slots.
         if let id = core.conditions.current.slotMap?.ownID {

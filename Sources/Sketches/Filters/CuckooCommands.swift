@@ -160,6 +160,7 @@ enum CuckooCommands {
                 settings.expansion = try number(in: CuckooFilter.expansions, "ERR EXPANSION must be from 0 to 32768")
             } else {
                 try options.skipUnknown(call, orThrow: .syntax)
+                seen.remove(option.text.uppercased())
             }
         }
         try call.create("cf.reserve") { () throws(CommandError) in try settings.filter(for: call.key(1), call) }
