@@ -137,9 +137,18 @@ extension Definition {
         add("PAYLOAD_FIELD", payloadField)
         add("STOPWORDS", list: stopWords)
         for option in optionNames + ["SCHEMA"] { add(option) }
-        create += fields.flatMap(\.words)
-        let updates = sortedSynonyms.flatMap { word, groups in groups.map { [Array("FT.SYNUPDATE"), name, $0, word] } }
-        return [create] + updates + aliases.map { [Array("FT.ALIASUPDATE"), $0, name] }
+        var schema = [create]
+        for (number, field) in fields.enumerated() {
+            if number > 0, field.looksLikeOption {
+                schema.append([Array("FT._ALTERIFNX"), name, Array("SCHEMA"), Array("ADD")])
+            }
+            schema[schema.count - 1] += field.words
+        }
+        let updates = sortedSynonyms.flatMap { word, groups in
+            // The first such word would be the option.
+            groups.map { [Array("FT.SYNUPDATE"), name, $0, word] + (word.isWord("SKIPINITIALSCAN") ? [word] : []) }
+        }
+        return schema + updates + aliases.map { [Array("FT.ALIASUPDATE"), $0, name] }
     }
 
     var sortedSynonyms: [(word: [UInt8], groups: [[UInt8]])] {

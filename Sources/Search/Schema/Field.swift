@@ -119,6 +119,11 @@ extension Field {
         }
     }
 
+    /// Whether its first word could be read as an option of the field before it.
+    var looksLikeOption: Bool {
+        (Options.names.map(\.name) + ["WEIGHT", "PHONETIC", "CASESENSITIVE", "SEPARATOR"]).contains(identifier.keyword)
+    }
+
     /// The words from which `init` makes this field.
     var words: [[UInt8]] {
         var words = [identifier, Array("AS"), name, Array(typeName)]
