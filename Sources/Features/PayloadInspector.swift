@@ -52,10 +52,10 @@ package final class PayloadInspector {
         }
     }
 
-    /// The destinations of the compaction rules of a series. It is empty for a destination, and nil for any other value.
-    package func compactionDestinations(of payload: [UInt8]) -> [[UInt8]]? {
+    /// Nil unless the value is a series of a compaction rule (`Entry.ruleLinks`).
+    package func ruleLinks(of payload: [UInt8]) -> (name: [UInt8], source: [UInt8]?, destinations: [[UInt8]])? {
         guard payload.withBytes({ DumpPayload.holds($0, oneOf: Feature.timeSeries.valueTypes) }) else { return nil }
-        return inspect(payload, key: [], expiry: nil, ifEmpty: nil) { $0.compactionDestinations } ?? nil
+        return inspect(payload, key: [], expiry: nil, ifEmpty: nil) { $0.ruleLinks } ?? nil
     }
 
     private func inspect<Value>(

@@ -92,6 +92,7 @@ def test_no_key_is_deleted_if_the_cluster_cannot_take_an_index(start):
 def test_an_index_of_the_same_name_gets_the_definition_of_the_source(start, nodes):
     source = start()
     lines = ["FT.CREATE notes SCHEMA a TEXT b TAG", "FT.ALIASADD all notes", "FT.SYNUPDATE notes 1 tern swift"]
+    lines += ["FT.ALTER notes SCHEMA ADD sortable NUMERIC", "FT.SYNUPDATE notes 2 a SKIPINITIALSCAN"]
     file = saved(source, *lines, "FT.DICTADD birds tern")
     assert send(nodes[0], "FT._DROPINDEXIFX notes", "FT.CREATE notes SCHEMA a TEXT")[1] == "OK"
 
@@ -158,3 +159,31 @@ def test_a_sentinel_names_the_source(start, nodes, tmp_path):
     assert tool.strings(nodes) == {"stored:1": "1"}
     sentinel.call("SENTINEL", "MONITOR", "second", *other.address, 1)
     assert f"second at 127.0.0.1:{other.port}" in run("import", sentinel, "--node", nodes[0], code=1).stderr
+
+
+def test_the_plan_knows_the_series_of_a_rule_after_a_rename(start, nodes):
+    lines = [f"TS.CREATE {key}" for key in ("{a}raw", "{a}sums", "far")]
+    lines += [f"TS.CREATERULE {{a}}raw {key} AGGREGATION sum 10" for key in ("{a}sums", "far")]
+    file = saved(start(), *lines, "RENAME far {a}near", "RENAME {a}sums away")
+
+    plan = run("import", file, "--node", nodes[0], "--dry-run").stdout
+
+    assert "1 compaction rule will rest" in plan and 'from "{a}raw" to "away"' in plan
+
+
+def test_an_alias_of_two_indexes_is_named_before_any_change(start, nodes):
+    files = [saved(start(), f"FT.CREATE {name} SCHEMA a TEXT", f"FT.ALIASADD both {name}") for name in "xy"]
+    run("import", files[0], "--node", nodes[0], "--flush", "--yes")
+
+    assert '"both" stands for two' in run("import", *files, "--node", nodes[0], "--dry-run", code=1).stderr
+    assert 'Take the alias "both"' in run("import", files[1], "--node", nodes[0], "--dry-run").stdout
+
+
+def test_a_flush_of_the_source_removes_its_indexes(start, nodes):
+    source = start("apus", *QUICK_SYNC)
+    send(source, "FT.CREATE gone SCHEMA a TEXT")
+    process = follow(source, nodes[0], "--flush", "--until-idle")
+
+    source.call("FLUSHALL")
+
+    assert process.wait(60) == 0 and nodes[1].call("FT._LIST") == []

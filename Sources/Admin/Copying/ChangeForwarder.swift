@@ -16,7 +16,7 @@ struct ChangeForwarder {
     private(set) var offset: Int
     /// The number of commands that clients have caused. Deletions do not count, because expiry causes them, too.
     private(set) var writeCount = 0
-    /// The number of those that have changed functions, indexes or compaction rules. Only a snapshot shows these.
+    /// The number of those that may have changed functions, indexes or compaction rules. Only a snapshot shows these.
     private(set) var definitionChangeCount = 0
     /// The keys of all commands. The caller empties the list.
     var changedKeys: [Key] = []
@@ -70,7 +70,8 @@ struct ChangeForwarder {
         case "FUNCTION":
             definitionChangeCount += 1
             try forwardFunction(request)
-        case "TS.CREATERULE", "TS.DELETERULE":
+        // With `ts-compaction-policy`, a new series gets rules.
+        case "TS.CREATERULE", "TS.DELETERULE", "TS.ADD", "TS.INCRBY", "TS.DECRBY":
             definitionChangeCount += 1
             try forwardWrite(name, request)
         case "TS.MADD":
@@ -85,6 +86,7 @@ struct ChangeForwarder {
             }
         case "FLUSHALL" where isWhole && extra.isEmpty, "FLUSHDB" where isWhole && extra.isEmpty:
             try writer.callAllPrimaries(request, in: database)
+            if name == "FLUSHALL" || database == 0 { try writer.dropIndexes() }
             stale.formUnion(copies.keys)
         default: try forwardWrite(name, request)
         }

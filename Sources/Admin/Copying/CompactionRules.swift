@@ -3,29 +3,44 @@
 internal import ApusFeatures
 
 struct CompactionRules: Sendable {
-    private(set) var isEmpty = true
-    /// Those whose two series have different slots. A node applies a rule only within one slot.
-    private var resting: Set<String> = []
+    /// After a RENAME in Apus, a rule keeps the former names of its series.
+    private struct Rule: Hashable {
+        let database: Int
+        let source, destination: [UInt8]
+    }
+
+    /// All series that are in a rule.
+    private(set) var keys: Set<Key> = []
+    private var sources: [Rule: Key] = [:]
+    private var destinations: [Rule: Key] = [:]
 
     /// Returns whether the key is a series of a rule.
     @discardableResult
     mutating func add(_ stored: StoredKey, _ inspector: PayloadInspector) -> Bool {
-        guard let names = inspector.compactionDestinations(of: stored.payload) else { return false }
-        isEmpty = false
-        for destination in names.map({ Key(database: stored.key.database, name: $0) })
-        where destination.slot != stored.key.slot {
-            resting.insert("from \(stored.key) to \(destination)")
+        guard let links = inspector.ruleLinks(of: stored.payload) else { return false }
+        let key = stored.key
+        keys.insert(key)
+        for name in links.destinations {
+            sources[Rule(database: key.database, source: links.name, destination: name)] = key
+        }
+        if let name = links.source {
+            destinations[Rule(database: key.database, source: name, destination: links.name)] = key
         }
         return true
     }
 
     mutating func merge(_ other: CompactionRules) {
-        isEmpty = isEmpty && other.isEmpty
-        resting.formUnion(other.resting)
+        keys.formUnion(other.keys)
+        sources.merge(other.sources) { $1 }
+        destinations.merge(other.destinations) { $1 }
     }
 
     /// A heading and a line for each rule that rests, or nothing.
     var remarks: [String] {
+        // A node applies a rule only within one slot.
+        let resting = sources.compactMap { rule, source in
+            destinations[rule].flatMap { $0.slot == source.slot ? nil : "from \(source) to \($0)" }
+        }
         guard !resting.isEmpty else { return [] }
         return [
             "\(counted(resting.count, "compaction rule")) will rest, because the two series have different slots. Such a "

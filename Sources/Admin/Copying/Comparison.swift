@@ -100,7 +100,7 @@ struct Comparison: SnapshotConsumer {
         batch = []
         batchByteCount = 0
         let start = differing.partition {
-            repairs == .all || repairs == .rules && inspector.compactionDestinations(of: $0.payload) != nil
+            repairs == .all || repairs == .rules && inspector.ruleLinks(of: $0.payload) != nil
         }
         if case let repaired = Array(differing[start...]), !repaired.isEmpty {
             try repaired.forEach(cluster.restore)

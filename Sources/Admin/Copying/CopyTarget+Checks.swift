@@ -7,8 +7,13 @@ internal import ApusProtocol
 extension CopyTarget {
     /// Throws if the cluster lacks a database, a right or the room.
     ///
+    /// - Parameter sourceByteCount: the memory of keys and indexes in a running source.
     /// - Returns: a sentence that compares the sizes.
-    func require(_ inventory: Inventory) throws -> String {
+    func require(_ inventory: Inventory, sourceByteCount: Int? = nil) throws -> String {
+        // Only building an index shows its size.
+        let hasIndexes = !inventory.definitions.indexes.isEmpty
+        let indexBytes =
+            hasIndexes ? sourceByteCount.map { max(0, $0 - inventory.byteCount) } ?? inventory.byteCount : 0
         try require(databases: inventory.databases)
         if !inventory.libraries.isEmpty { try rights.requireOnAll([["FUNCTION", "LOAD", "REPLACE", ""]]) }
         try require(inventory.definitions)
@@ -23,7 +28,7 @@ extension CopyTarget {
                 totalRoom = nil
                 continue
             }
-            let keyBytes = inventory.byteCount(on: owner)
+            let keyBytes = inventory.byteCount(on: owner) + indexBytes / slotCount * owner.line.slots.count
             // Tables grow in steps, and the requests wait in buffers.
             let needed = keyBytes + keyBytes / 20 + 2 * inventory.largestPayloadByteCount + min(keyBytes, 1 << 20)
             let used = owner.info.number("used_memory") - owner.info.number("mem_not_counted_for_evict")
@@ -38,8 +43,10 @@ extension CopyTarget {
             }
             totalRoom = totalRoom.map { $0 + room }
         }
-        return "The data need about \(byteText(inventory.byteCount))"
+        return "The data need about \(byteText(inventory.byteCount + indexBytes))"
             + (totalRoom.map { ", and the cluster has room for \(byteText($0))." } ?? ".")
+            + (hasIndexes && sourceByteCount == nil
+                ? " The indexes count as much as the keys, but may need several times that." : "")
     }
 
     /// Throws unless all primaries have the databases.
@@ -58,7 +65,7 @@ extension CopyTarget {
         // These fail or change nothing, even if they run.
         let probes: [Request] = [
             ["FT._CREATEIFNX", "", "NEVER", "", ""], ["FT.SYNUPDATE", "\0", "", ""], ["FT.ALIASUPDATE", "", "\0"],
-            ["FT.DICTADD", "", ""],
+            ["FT.DICTADD", "", ""], ["FT._ALTERIFNX", "", "NEVER", "", ""],
         ]
         let names = Set((definitions.indexes.flatMap(\.commands) + definitions.dictionaries).map { $0.words[0] })
         try rights.requireOnAll(probes.filter { names.contains($0.words[0]) } + [["FT._DROPINDEXIFX", "\0"]])

@@ -16,7 +16,15 @@ extension CopyTarget {
         let replaced = try definitions.indexes.filter {
             try !flushes && !likenesses(of: $0, in: survey).isSubset(of: [.absent, .same])
         }
-        return replaced.map { "Drop \($0.title) of the cluster, for the definition of the source. Its documents stay." }
+        let connection = try cluster.connection(to: survey.owners[0])
+        let takenAliases = try definitions.indexes.flatMap { index in
+            try index.aliases.filter {
+                try !flushes
+                    && connection.attempt("FT.INFO", $0).fields["index_name"]?.bytes ?? index.name != index.name
+            }
+        }
+        return takenAliases.map { "Take the alias \(Key(database: 0, name: $0)) from another index of the cluster." }
+            + replaced.map { "Drop \($0.title) of the cluster, for the definition of the source. Its documents stay." }
             + ["Create \(listed(definitions.indexes.map(\.title))), with aliases and synonyms."]
     }
 
@@ -92,6 +100,18 @@ extension CopyTarget {
                 return commands.isEmpty ? .absent : index.isMade(by: commands) ? .same : .different
             }
         )
+    }
+}
+
+extension RemoteCluster {
+    /// FLUSHALL keeps the indexes that several shards share. A server without search answers with an error.
+    func dropIndexes(on owners: [Survey.Node]) throws {
+        for owner in owners {
+            let connection = try connection(to: owner)
+            for name in try connection.attempt("FT._LIST").elements.compactMap(\.bytes) {
+                try connection.call("FT._DROPINDEXIFX", name)
+            }
+        }
     }
 }
 

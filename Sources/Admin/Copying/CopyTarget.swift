@@ -67,19 +67,9 @@ struct CopyTarget: Sendable {
             for owner in survey.owners { try cluster.connection(to: owner).call("FLUSHALL") }
             (flushed, survey) = (survey, try Self.wholeSurvey(of: cluster))
         }
-        if flushes { try dropIndexes(on: survey) }
+        if flushes { try cluster.dropIndexes(on: survey.owners) }
         if let inventory { try adopt(inventory.definitions, replacesUnknown: true) }
         return TargetWatch(cluster, since: survey, allowingEvictions: options.allowsEvictions)
-    }
-
-    /// FLUSHALL keeps the indexes that several shards share. A server without search answers with an error.
-    private func dropIndexes(on survey: Survey) throws {
-        for owner in survey.owners {
-            let connection = try cluster.connection(to: owner)
-            for name in try connection.pipeline([["FT._LIST"]])[0].elements.compactMap(\.bytes) {
-                try connection.call("FT._DROPINDEXIFX", name)
-            }
-        }
     }
 
     static func wholeSurvey(of cluster: RemoteCluster) throws -> Survey {
@@ -127,9 +117,6 @@ struct CopyTarget: Sendable {
 
     /// Throws unless each primary has a version of each library. The shards of a source may have had different ones.
     func requireLibraries(_ libraries: Set<[UInt8]>, in survey: Survey) throws {
-        func heading(_ source: [UInt8]) -> String {
-            String(decoding: source.prefix { $0 != UInt8(ascii: "\n") }.prefix(200), as: UTF8.self)
-        }
         for owner in survey.owners where !libraries.isEmpty {
             let reply = try cluster.connection(to: owner).pipeline([RemoteLibraries.request])[0]
             guard reply.error == nil else { continue }
@@ -141,6 +128,10 @@ struct CopyTarget: Sendable {
             )
         }
     }
+}
+
+func heading(ofLibrary source: [UInt8]) -> String {
+    String(decoding: source.prefix { $0 != UInt8(ascii: "\n") }.prefix(200), as: UTF8.self)
 }
 
 extension InfoFields {

@@ -8,6 +8,7 @@ struct Definitions: Sendable {
         fileprivate(set) var commands: [Request]
 
         var name: [UInt8] { commands[0].words[1] }
+        var aliases: [[UInt8]] { commands.filter { $0.words[0] == "FT.ALIASUPDATE".requestBytes }.map { $0.words[1] } }
         var title: String { "the index \(Key(database: 0, name: name))" }
 
         func isMade(by others: [Request]) -> Bool { Set(commands.map(\.words)) == Set(others.map(\.words)) }
@@ -39,6 +40,10 @@ struct Definitions: Sendable {
     }
 
     func requireAgreement() throws {
+        var names = Set(indexes.map(\.name))
+        for alias in indexes.flatMap(\.aliases) where !names.insert(alias).inserted {
+            throw AdminError("In the source, the name \(Key(database: 0, name: alias)) stands for two indexes.")
+        }
         guard let disputed else { return }
         throw AdminError("The shards of the source have different definitions of \(disputed.title).")
     }

@@ -31,7 +31,8 @@ extension RemoteCluster {
         let inventory =
             try target.isAtRisk || source.mayHaveModules() ? Inventory(of: source.shards, for: target, reading) : nil
         let sizes =
-            try inventory.map(target.require) ?? "The data take \(byteText(source.dataByteCount)) in the source."
+            try inventory.map { try target.require($0, sourceByteCount: source.dataByteCount) }
+            ?? "The data take \(byteText(source.dataByteCount)) in the source."
         let servers =
             source.shards.count == 1
             ? "\(source.shards[0].address)" : "the \(counted(source.shards.count, "shard")) of \(address)"
@@ -70,7 +71,7 @@ extension RemoteCluster {
                 mayCopyAgain: missingRight == nil,
                 reporter: reporter,
                 targetWatch: watch,
-                hasRules: inventory?.rules.isEmpty == false
+                ruleKeys: inventory?.rules.keys ?? []
             )
             try supervision.run(untilIdle: untilIdle)
         }

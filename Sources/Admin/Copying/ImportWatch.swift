@@ -25,8 +25,8 @@ struct ImportWatch {
     var targetWatch: TargetWatch
     /// The cluster at the last comparison of all keys; nil after a failover.
     var compared: Survey?
-    /// Whether the source has compaction rules. Their destinations change without a command that names them.
-    var hasRules: Bool
+    /// The series of compaction rules. Their destinations change without a command that names them.
+    var ruleKeys: Set<Key>
     /// The changes of definitions before the last snapshot that was compared.
     var definitionChangeCount = 0
     /// The keys that are being copied again, and must be compared afterwards.
@@ -106,13 +106,13 @@ struct ImportWatch {
     private mutating func verify(writeCount: Int) throws -> Survey? {
         let survey = try targetWatch.settle()
         let changeCount = try followers.reduce(0) { $0 + (try $1.state().definitionChangeCount) }
-        let needsSnapshot = hasRules || changeCount != definitionChangeCount
+        let needsSnapshot = !ruleKeys.isEmpty || changeCount != definitionChangeCount
         failedRepairCount = 0
         guard target.verifies else {
             try requireNoFailover()
             guard needsSnapshot, writeCount > 0 else { return survey }
             do {
-                try conclude(RuleCopier.run(source.shards, with: target.cluster), after: changeCount)
+                try conclude(RuleCopier.run(source.shards, with: target.cluster, former: ruleKeys), after: changeCount)
             } catch is SourceHasChanged { return nil }
             return survey
         }
@@ -179,7 +179,7 @@ struct ImportWatch {
         try result.definitions.requireAgreement()
         try target.verify(result.definitions, reporter)
         result.rules.remarks.forEach(reporter.note)
-        hasRules = !result.rules.isEmpty
+        ruleKeys = result.rules.keys
         definitionChangeCount = changeCount
     }
 

@@ -35,6 +35,9 @@ struct Inventory: Sendable {
     var remarks: [String] {
         (omissions.names.isEmpty
             ? [] : ["Left out: \(listed(omissions.names, separator: "; ", total: omissions.count))."]) + rules.remarks
+            + Dictionary(grouping: libraries, by: heading(ofLibrary:)).filter { $0.value.count > 1 }.keys.sorted().map {
+                "The sources have different versions of the function library \"\($0)\". The cluster gets any one of them."
+            }
     }
 
     /// The memory that a primary needs for the keys of its slots. Redis and Valkey need more for each key.

@@ -108,6 +108,8 @@ final class KeyWriter {
         }
     }
 
+    func dropIndexes() throws { try cluster.dropIndexes(on: primaries) }
+
     /// Returns when all writes so far have been answered.
     func flush() throws {
         byteCount = 0

@@ -6,18 +6,22 @@ internal import ApusLink
 
 struct RuleCopier: SnapshotConsumer {
     private let writer: KeyWriter
+    /// The series that were in a rule earlier.
+    private let former: Set<Key>
     private let inspector = PayloadInspector()
     private var result = Comparison.Result()
     private var definitions = Definitions()
 
-    static func run(_ sources: [some SnapshotSource], with cluster: RemoteCluster) throws -> Comparison.Result {
-        var copier = RuleCopier(writer: try KeyWriter(entry: cluster.entry, cluster.access))
+    static func run(_ sources: [some SnapshotSource], with cluster: RemoteCluster, former: Set<Key>) throws
+        -> Comparison.Result
+    {
+        var copier = RuleCopier(writer: try KeyWriter(entry: cluster.entry, cluster.access), former: former)
         for source in sources { try source.read(into: &copier) { _ in } }
         return copier.result
     }
 
     mutating func add(_ stored: StoredKey) throws {
-        guard result.rules.add(stored, inspector) else { return }
+        guard result.rules.add(stored, inspector) || former.contains(stored.key) else { return }
         try writer.restore(stored)
         result.repaired.append(stored.key)
     }

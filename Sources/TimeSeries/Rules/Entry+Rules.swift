@@ -3,8 +3,9 @@
 package import ApusKeyspace
 
 extension Entry {
-    /// The destinations of the compaction rules of a series. It is empty for a destination, and nil for any other value.
-    package var compactionDestinations: [[UInt8]]? {
-        box(of: Series.self).flatMap { $0.value.hasCompanions ? $0.value.rules.map(\.destination) : nil }
+    /// The name by which rules know a series, and those of its source and destinations; nil if the value is in no rule.
+    package var ruleLinks: (name: [UInt8], source: [UInt8]?, destinations: [[UInt8]])? {
+        guard let series = box(of: Series.self)?.value, series.hasCompanions else { return nil }
+        return (series.name, series.source, series.rules.map(\.destination))
     }
 }
