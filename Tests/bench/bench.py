@@ -24,8 +24,10 @@ from gateway import gateway
 from gateway_scripts import gateway_scripts
 from growth import growth
 from idle_cluster import secret
+from job_rates import job_rates
 from maintenance import Maintenance
 from messages import Messages
+from moving import moving
 from nodes import commands_of
 from rebalancing import Rebalancing
 from replication import Replication
@@ -60,6 +62,7 @@ PARTS = {
     "documents": documents,
     "search": search,
     "sketches": sketches,
+    "moving": moving,
     "eviction": lambda *setting: Space(*setting).eviction(),
     "expiry": lambda *setting: Space(*setting).expiry(),
     "growth": growth,
@@ -72,6 +75,7 @@ PARTS = {
     "gateway": gateway,
     "transactions": transactions,
     "gateway-scripts": gateway_scripts,
+    "jobs": job_rates,
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),
     "info": lambda *setting: CPU(*setting).info(),
