@@ -83,6 +83,8 @@ extension GatewayCluster {
                 let reply = cluster.replies(to: client)
                 cluster[0].close(client.session)
                 for _ in 0..<2 { cluster.step() }
+                // A script that has begun on one shard ends its streams with its error, so a tick frees its keys.
+                if form == .undeclaredKeys, reply.contains("-") { cluster.run(milliseconds: 120) }
 
                 let context: Comment = "node \(shard), steps \(start) to \(end): \(reply)"
                 try #require(cluster.takeCounters() == (reply.contains("-") ? "00" : "11"), context)

@@ -14,8 +14,9 @@ import Testing
     /// Leaves the key `c` of node 1 locked.
     init() {
         cluster[1].node.configure { $0.gateway.timeoutMilliseconds = 2000 }
-        cluster.stopped = [2]
         _ = cluster.begin(TransactionForm.script.lines)
+        for _ in 0..<GatewayCluster.stepCount where cluster[1].node.core.transactions.records.isEmpty { cluster.step() }
+        cluster.stopped = [2]
         cluster.run(milliseconds: 200)
     }
 

@@ -155,18 +155,36 @@ class Cluster:
             assert node.call("CONFIG", "SET", *words) == "OK"
 
     @contextlib.contextmanager
+    def between_calls(self, owner: Any, send: Callable[[], object]) -> Iterator[None]:
+        """Holds a script between its call of ECHO and its next write on `owner`."""
+
+        def echoes() -> list[str | None]:
+            running = [node for node in self.nodes if node.process.poll() is None]
+            return [fields(node.call("INFO", "commandstats")).get("cmdstat_echo") for node in running]
+
+        before = echoes()
+        assert owner.call("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
+        try:
+            send()
+            wait_for(lambda: echoes() != before, 20, 0.005, "the script has called ECHO")
+            yield
+        finally:
+            owner.call("CLIENT", "UNPAUSE")
+
+    @contextlib.contextmanager
     def undecided(self, wire: Any) -> Iterator[None]:
         """Increments {b} and {c} twice in a script, and stops the home before the second decision.
 
         The last reply can be read afterwards. The first run tells the entry node the home's generation.
         """
         home, participant, _ = self.primaries
-        words = ("EVAL", "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}", 2, "{b}", "{c}")
+        source = "local b = redis.call('INCR', KEYS[1]) redis.call('ECHO', '') return {b, redis.call('INCR', KEYS[2])}"
+        words = ("EVAL", source, 2, "{b}", "{c}")
         self.configure("cluster-node-timeout", 60_000)
         assert wire.call(*words) == [1, 1]
-        home.pause()
         try:
-            wire.send(command(*words))
+            with self.between_calls(participant, lambda: wire.send(command(*words))):
+                home.pause()
             wait_for(lambda: counter(participant, "reservations"), what="the participant has an intent")
             yield
         finally:

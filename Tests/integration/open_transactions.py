@@ -14,7 +14,7 @@ from wire import Closed, command, wait_for
 KEYS = tuple(f"{tag}list" for tag in TAGS)
 OLD, NEW = [b"old"], [b"old", b"new"]
 SCRIPT = """local lengths = {}
-for i, key in ipairs(KEYS) do lengths[i] = redis.call('RPUSH', key, 'new') end
+for i, key in ipairs(KEYS) do lengths[i] = redis.call('RPUSH', key, 'new') redis.call('ECHO', '') end
 return lengths"""
 UNKNOWN, COMMITTED = "ERR The outcome of the write is unknown", "ERR The transaction is committed, but"
 
@@ -45,7 +45,7 @@ def replace_primary(cluster: Cluster, shard: int) -> None:
 
 
 class OpenTransaction:
-    """`form` is "MULTI", which runs at each shard, or "script", which runs on copies."""
+    """`form` is "MULTI", which runs at each shard, or "script", which runs on the entry node."""
 
     def __init__(self, cluster: Cluster, form: str, keys: Sequence[str] = KEYS, last: Sequence[object] = ()) -> None:
         """`last` is a further command of the MULTI."""
@@ -83,8 +83,7 @@ class OpenTransaction:
         """Afterwards the home is stopped, and the participants have intents."""
         self.prepare()
         before()
-        self.home.pause()
-        self.send()
+        self._send_and_hold_home(self.home.pause)
         self._wait_for_state(self.participant, "reserved")
         return self
 
@@ -93,8 +92,7 @@ class OpenTransaction:
         for _ in range(5):
             self.prepare()
             before()
-            assert self.home.call("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
-            self.send()
+            self._send_and_hold_home(partial(self.home.call, "CLIENT", "PAUSE", 60_000, "WRITE"))
             self._wait_for_state(self.participant, "reserved")
             assert self.participant.call("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
             assert self.home.call("CLIENT", "UNPAUSE") == "OK"
@@ -136,6 +134,15 @@ class OpenTransaction:
         self.go_on()
         assert (reply := self.reply()) == [2] * len(self.keys), reply
         assert (lists := self.lists()) == [NEW] * len(self.keys), lists
+
+    def _send_and_hold_home(self, hold: Callable[[], object]) -> None:
+        """A script needs the home for its call, and a MULTI only for the decision."""
+        if len(self._commands) > 1:
+            hold()
+            self.send()
+        else:
+            with self.cluster.between_calls(self.participant, self.send):
+                hold()
 
     def _wait_for_state(self, node: Any, state: str) -> None:
         wait_for(lambda: state in states(node), 20, 0.005, f"{node} has a transaction in the state {state}")

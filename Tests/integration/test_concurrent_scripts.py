@@ -136,7 +136,7 @@ def test_one_of_two_scripts_that_need_each_others_keys_succeeds(start):
     for number, wire in enumerate(wires):
         wire.send(command("EVAL", script, 1, f"key{number}"))
     replies = [wire.read() for wire in wires]
-    assert 2 in replies and all(reply in (1, 2) or reply.startswith("TRYAGAIN") for reply in replies)
+    assert 2 in replies and all(reply in (1, 2) for reply in replies)
 
 
 @pytest.mark.alone

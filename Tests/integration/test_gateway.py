@@ -215,17 +215,17 @@ class TestSeveralShards:
             "MULTI | INCR {c} | EXEC | WATCH {a} {b} | MULTI | EXEC | MGET {a} {b} {c}",
         )
 
-    def test_a_command_that_names_no_keys_of_other_shards_cannot_use_them(self, cluster):
+    def test_a_command_can_use_keys_of_other_shards_that_it_does_not_name(self, cluster):
         wire = cluster.connect(cluster.primaries[0])
         wire.call("RPUSH", "{b}", 1)
 
-        assert is_error(wire.call("SORT", "{b}", "BY", "weight:*", "STORE", "{a}"))
-        assert is_error(wire.pipeline(multi("DEL {b}", "SCAN 0"))[-1], "EXECABORT")
-        assert "cannot share a transaction" in wire.pipeline(multi("RENAME {b} {a}", "DBSIZE"))[-1]
-        assert "key of another shard" in wire.call("EVAL", "return redis.call('DEL', '{b}')", 1, "{a}")
-        assert "needs all shards" in wire.call("EVAL", "return redis.call('KEYS', '*')", 0)
+        assert wire.call("SORT", "{b}", "BY", "weight:*", "STORE", "{a}") == 1
+        assert wire.pipeline(multi("DEL {b}", "SCAN 0"))[-1] == [1, [b"0", [b"{a}"]]]
+        assert wire.pipeline(multi("RENAME {a} {b}", "DBSIZE"))[-1] == ["OK", 1]
+        assert wire.call("EVAL", "return redis.call('KEYS', '*')", 0) == [b"{b}"]
+        assert wire.call("EVAL", "return redis.call('DEL', '{b}')", 1, "{a}") == 1
 
-        assert wire.call("KEYS", "*") == [b"{b}"]
+        assert wire.call("KEYS", "*") == []
 
     def test_commands_on_all_keys_cover_the_cluster(self, cluster):
         wire = cluster.connect(cluster.replica(0))

@@ -153,7 +153,8 @@ class TestCopies:
     def test_above_the_limit_nothing_changes(self, cluster, wire):
         node = cluster.primaries[0]
         before, refusals = digests(cluster), counter(node, "cross_shard_refusals")
-        calls = ["SUNIONSTORE {a}new {b}s {c}s", "SINTERCARD 2 {b}s {c}s", "EVAL redis.call('DEL',KEYS[1]) 2 {b}l {c}l"]
+        calls = ["SUNIONSTORE {a}new {b}s {c}s", "SINTERCARD 2 {b}s {c}s"]
+        calls.append("EVAL redis.call('DEL',KEYS[1])redis.call('SUNION','{b}s','{c}s') 1 {b}l")
 
         for call in calls:
             reply = wire.call(*call.split())
@@ -263,16 +264,15 @@ class TestScripts:
             assert is_error(wire.call("EVAL_RO", INCREMENT, 3, *TAGS))
             assert is_error(wire.call("EVALSHA", "0" * 40, 3, *TAGS), "NOSCRIPT")
 
-    def test_an_undeclared_key_of_another_shard_is_an_error_that_names_the_remedy(self, cluster):
+    def test_an_undeclared_key_may_be_on_any_shard(self, cluster):
         wire = cluster.connect(cluster.primaries[2])
         script = "return redis.call('INCR', ARGV[1])"
 
         assert wire.call("EVAL", script, 2, "{b}", "{c}", "{f}") == 1
         for undeclared in "{c}other", "{g}", "{a}":
-            reply = wire.call("EVAL", script, 2, "{b}", "{c}", undeclared)
-            assert is_error(reply, "ERR Script attempted to access a key of another shard. Pass it in KEYS"), reply
+            assert wire.call("EVAL", script, 2, "{b}", "{c}", undeclared) == 1
 
-        assert wire.call("KEYS", "*") == [b"{f}"]
+        assert sorted(wire.call("KEYS", "*")) == [b"{a}", b"{c}other", b"{f}", b"{g}"]
 
     def test_a_script_that_fails_keeps_its_earlier_writes_as_on_one_server(self, cluster):
         wire = cluster.connect(cluster.primaries[2])
@@ -285,8 +285,8 @@ class TestScripts:
     def test_a_killed_script_releases_its_keys(self, cluster):
         cluster.configure("busy-reply-threshold", 10)
         wire, other = (cluster.connect(cluster.primaries[2]) for _ in range(2))
-        wire.send(command("EVAL", "while true do end", 2, "{b}", "{c}"))
-        wait_for(lambda: is_error(cluster.primaries[0].call("PING"), "BUSY"))
+        wire.send(command("EVAL", "redis.call('INCR', KEYS[2]) while true do end", 2, "{b}", "{c}"))
+        wait_for(lambda: is_error(cluster.primaries[1].call("GET", "{c}"), "BUSY"))
 
         assert other.call("SCRIPT", "KILL") == "OK"
 
