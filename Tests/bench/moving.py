@@ -23,11 +23,11 @@ def import_seconds(source: object, target: Any) -> float:
 
 
 def import_row(source: Any, target: Any, rounds: int) -> list[str]:
-    fill(source.port, 1_000_000, b"v" * 100)
+    fill(source.port, 300_000, b"v" * 100)
     source.call("SAVE")
     tool.run("create", target, "--yes")
     pairs = [[import_seconds(each, target) for each in (source.folder / "dump.rdb", source)] for _ in range(rounds)]
-    return row("seconds for an import of a million keys from a file; from Redis", pairs)
+    return row("seconds for an import of 300,000 keys from a file; from Redis", pairs)
 
 
 def order_row(node: Any, rounds: int) -> list[str]:
