@@ -105,7 +105,9 @@ public final class Keyspace {
     /// The kinds of removals that leave large values to `collectGarbage`.
     public var lazyFreeing: LazyFreeing = []
     /// Set while a log protects keys of this partition.
-    @safe unowned(unsafe) var undoLog: UndoLog?
+    @safe unowned(unsafe) var undoLog: UndoLog? { didSet { hasUndoLog = undoLog != nil } }
+    /// Testing this needs no reference counting.
+    private(set) var hasUndoLog = false
     /// The part of `usedBytes` that is in the copies of an `UndoLog` and in `Drafts`. It must evict no key.
     public internal(set) var undoBytes = 0
 

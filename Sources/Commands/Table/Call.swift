@@ -87,9 +87,9 @@ extension CallHost {
 ///
 /// Thread: the one that runs the command. A command's body must not keep the call or anything borrowed from it.
 public final class Call {
-    public private(set) var arguments: Arguments
+    public var arguments: Arguments
     /// The running command. The reference is unowned because the command table keeps the command alive.
-    @safe public private(set) unowned(unsafe) var command: Command
+    @safe public unowned(unsafe) var command: Command
     public let reply: ReplyBuffer
     let partitions: Partitions
     /// The partitions that are locked for the command.
@@ -129,7 +129,7 @@ public final class Call {
     /// The keys that `locateKeys` has hashed last. They must be removed before the memory of their request is reused.
     public let locatedKeys = KeyBatch()
     /// The index of the running request's first key in `preparedKeys`.
-    private var preparedKey = KeyBatch.Index.none
+    @usableFromInline var preparedKey = KeyBatch.Index.none
     /// Keys of the running command that `forEachKey` hashes together.
     private let ownKeys = KeyBatch()
     private let noArguments = ArgumentVector(capacity: 1)
@@ -150,7 +150,7 @@ public final class Call {
     /// Runs `command`. If it throws an error other than `takesLong`, replies with this error.
     ///
     /// - Parameter preparedKey: the index of the command's first key in `preparedKeys`, or `.none`.
-    @inline(__always)
+    @inlinable @inline(__always)
     public func run(_ command: Command, _ arguments: Arguments, preparedKey: KeyBatch.Index = .none) {
         self.command = command
         self.arguments = arguments
@@ -165,8 +165,8 @@ public final class Call {
         preparedKey = .none
     }
 
-    @inline(never)
-    private func refuse(_ error: CommandError) {
+    @usableFromInline @inline(never)
+    func refuse(_ error: CommandError) {
         if case .takesLong = error {
             (takesLong, mustHandleWaits) = (true, true)
         } else {

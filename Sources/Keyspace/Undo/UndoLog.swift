@@ -170,7 +170,7 @@ public final class UndoLog {
 extension Keyspace {
     /// Returns the journal in which changes of the value must be noted before they happen.
     @inline(__always)
-    func journal(of entry: Entry) -> Journal? { undoLog == nil ? nil : findJournal(of: entry) }
+    func journal(of entry: Entry) -> Journal? { hasUndoLog ? findJournal(of: entry) : nil }
 
     @inline(never)
     private func findJournal(of entry: Entry) -> Journal? { undoLog?.journal(of: entry) }

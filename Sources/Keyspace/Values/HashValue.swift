@@ -98,13 +98,18 @@ public struct HashValue: AggregateValue {
             case .at(let time): time
             }
         let element = Element(field: field, value: value, expiry: expiry)
-        journal?.note(field: field, was: place.map { table[$0] })
+        if keyspace.hasUndoLog { noteChange(of: field, at: place) }
         if let place {
             table.replace(at: place, with: element, in: keyspace.environment)
         } else {
             table.insert(element, hash: hash, in: keyspace.environment)
         }
         return place == nil || isExpired
+    }
+
+    @inline(never)
+    private func noteChange(of field: Bytes, at place: ElementTable.ElementPosition?) {
+        journal?.note(field: field, was: place.map { table[$0] })
     }
 
     /// Sets a field in the listpack. Returns whether the field is new, or nil if the listpack would exceed its limits.
