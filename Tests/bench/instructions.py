@@ -122,7 +122,7 @@ def is_possible():
 def measure(command_line, commands=COMMANDS, must_repeat=lambda name, counts: False):
     """Returns the counts per command of a server, by the command's name.
 
-    A command is measured again, up to three times in total, while `must_repeat(name, counts)` is true.
+    A command is measured again, up to eight times in total, while `must_repeat(name, counts)` is true.
     """
     with tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
@@ -132,7 +132,7 @@ def measure(command_line, commands=COMMANDS, must_repeat=lambda name, counts: Fa
         line = [str(stripped), *command_line[1:]]
         base = run(line, folder, commands, None)
         found = {}
-        for command in commands * 3:
+        for command in commands * 8:
             if command.name not in found or must_repeat(command.name, found[command.name]):
                 found[command.name] = per_command(run(line, folder, commands, command), base)
         return found
