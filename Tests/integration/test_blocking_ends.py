@@ -62,6 +62,7 @@ def test_a_timeout_returns_null_at_the_right_time(node, pool, words, version, nu
     assert client.call("PING") == "PONG"
 
 
+@pytest.mark.alone
 def test_timeouts_end_after_other_clients_have_disconnected(node, pool):
     waits = list(range(20))
     random.Random(7).shuffle(waits)
