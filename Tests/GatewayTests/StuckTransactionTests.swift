@@ -49,7 +49,8 @@ import Testing
 
     @Test func `lets the waiting commands run when its home returns`() {
         let client = cluster.begin(["GET c"])
-        cluster.run(milliseconds: 800)
+        // After a second, the home would give up the calls of the script.
+        cluster.run(milliseconds: 500)
 
         cluster.stopped = []
 
