@@ -150,7 +150,7 @@ package final class ScriptInterpreter {
         guard slow == nil, executor.core.ticks.now().since(run.startTicks) >= executor.settings.busyTicks else {
             return
         }
-        // Nothing of it is committed, so it can be killed although it has written.
+        // The script has committed nothing, so a client can kill it after a write.
         let slow = SlowScript(
             run.script,
             arguments: run.statement.words.arguments.arrays,

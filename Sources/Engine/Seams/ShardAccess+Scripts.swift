@@ -1,4 +1,4 @@
-// What the entry node of a script across shards needs to know and to count.
+// Lets the entry node find, route and count scripts across shards.
 
 package import ApusCluster
 package import ApusCommands

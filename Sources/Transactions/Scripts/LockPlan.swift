@@ -1,4 +1,4 @@
-// What the attempts of one script have learnt of its keys, and the locks that the next attempt takes before it begins.
+// Remembers the keys of earlier attempts of a script, and locks them before the next attempt begins.
 //
 // A call never waits for a lock, because the calls come in any order. After a conflict, the next attempt waits for all known
 // keys in the order of their nodes, as other transactions do. If it keeps finding new keys, it waits for whole shards.

@@ -1,4 +1,4 @@
-// What a shard keeps of a script across shards between its calls: the locked keys, their drafts, and the effects.
+// A shard keeps the locked keys, the drafts and the effects of a script across shards between its calls.
 
 internal import ApusCluster
 internal import ApusCommands
