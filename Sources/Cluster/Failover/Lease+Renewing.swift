@@ -24,7 +24,7 @@ extension Lease {
     /// A promoted replica counts only from its next answer. If this node asked it only at the next count, a second failover
     /// before that could end the lease.
     mutating func requestFirstContact(with voter: NodeIndex, _ core: inout ClusterCore) {
-        guard end != nil, core.nodes.isVoter(voter), core.nodes[voter].leaseTimes.contactedAt == nil else { return }
+        guard end != nil, core.nodes.isVoter(voter) else { return }
         contacts.request(among: [voter], needed: 1, &core)
     }
 
@@ -37,7 +37,12 @@ extension Lease {
             ? core.nodes.voterCount / 2
             : core.nodes.roll.namesVoters ? core.nodes.quorum : (core.nodes.voterCount + 1) / 2
         guard core.myself.isPrimary, needed > 0, core.configuration.hasLeases else { return nil }
-        return Lease.Terms(contactsNeeded: needed, ownsSlots: ownsSlots, nodeTimeout: core.nodeTimeout)
+        return Lease.Terms(
+            contactsNeeded: needed,
+            ownsSlots: ownsSlots,
+            nodeTimeout: core.nodeTimeout,
+            canSpareContact: !core.nodes.roll.namesVoters && core.nodes.voterCount.isMultiple(of: 2)
+        )
     }
 
     func publish(to standing: inout Standing) { standing.leaseEnd = end }

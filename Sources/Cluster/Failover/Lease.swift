@@ -15,6 +15,9 @@ struct Lease: Sendable {
         /// serve clients as soon as it gets a slot.
         let ownsSlots: Bool
         let nodeTimeout: Duration
+        /// Whether every majority includes one of the contacts even if one contact is missing, as with an even number
+        /// of voters.
+        var canSpareContact = false
     }
 
     var contacts = Contacts()
@@ -78,9 +81,14 @@ struct Lease: Sendable {
         contactsNeeded = terms.contactsNeeded
         if terms.ownsSlots {
             let latestFirst = contacts.sorted(by: >)
-            // Without enough contacts there is no lease.
-            let decisive = contactsNeeded <= latestFirst.count ? latestFirst[contactsNeeded - 1] : nil
-            end = decisive.map { $0 + Lease.duration(nodeTimeout: terms.nodeTimeout) } ?? now
+            func limit(by count: Int) -> Instant {
+                guard count > 0 else { return Instant(milliseconds: .max) }
+                guard count <= latestFirst.count else { return now }
+                return latestFirst[count - 1] + Lease.duration(nodeTimeout: terms.nodeTimeout)
+            }
+            // A promoted replica may not have answered yet. The lease is not extended then, but need not be cut short.
+            let kept = terms.canSpareContact ? end.map { min($0, limit(by: contactsNeeded - 1)) } : nil
+            end = max(limit(by: contactsNeeded), kept ?? Instant(milliseconds: .min))
         }
         noteHeld(at: now)
     }
