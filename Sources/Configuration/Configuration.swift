@@ -73,6 +73,7 @@ public struct Configuration: Sendable {
     public var maxMemorySamples = 5
     public var maxMemoryEvictionTenacity = 10
     public var maxMemoryClients = MemoryOrPercent.bytes(0)
+    public var queryMemoryLimit = 0
 
     // Keyspace
     public var databases = 16
@@ -168,6 +169,7 @@ public struct Configuration: Sendable {
     public var singleShard = SingleShardOptions()
     public var gateway = GatewaySettings()
     public var typeDefaults = TypeDefaults()
+    public var search = SearchDirectives()
     public var clusterSecretFile = ""
     /// The lines of `clusterSecretFile`, which the server reads.
     public var clusterSecretFileContent = SecretFile()

@@ -143,7 +143,7 @@ extension Directive {
     /// The directives by subject.
     package static let groups: [(title: String, directives: [Directive])] = [
         ("Network", network), ("Process", process), ("Limits", limits), ("Keys and values", keyspace),
-        ("Filters and time series", typeDefaults),
+        ("Filters and time series", typeDefaults), ("Search", search),
         ("Observation", observation), ("Cluster", cluster), ("Autopilot", autopilot), ("One shard", singleShard),
         ("Gateway", gateway), ("Replication", replication),
         ("Persistence", persistence),

@@ -143,6 +143,11 @@ extension Directive {
             .meaning(
                 "The memory of all clients, or a percentage of `maxmemory`, above which the largest are disconnected."
             ),
+        Directive("query-memory-limit", \.queryMemoryLimit, .memory())
+            .meaning(
+                "The memory that the queries, cursors and JSON paths of a node may hold together. 0 means a quarter of "
+                    + "`maxmemory`, or 1 GB without `maxmemory`."
+            ),
         Directive("tracking-table-max-keys", \.trackingTableMaxKeys, .integer(0...Int.max))
             .meaning("The number of keys that are remembered for client-side caching; 0 means no limit."),
         Directive(

@@ -27,6 +27,7 @@ package enum CommandFamilies {
         PubSubCommands.all,
         ScriptCommands.all,
         ConfigCommands.all,
+        SearchConfigCommand.all,
         MigrateCommand.all,
         ReplicationCommands.all,
         SavingCommands.all,

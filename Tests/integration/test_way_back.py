@@ -263,14 +263,14 @@ def test_the_stock_configuration_of_redis_starts(start):
     stock = (REDIS_8.parents[1] / "etc/redis.conf").read_text()
     node = start("apus", "--bind", "127.0.0.1", start=False)
     # The package has filled in its own folders.
-    (node.folder / "redis.conf").write_text(re.sub(r"(?m)^(dir|pidfile) .*", "", stock) + "search-timeout 500\n")
+    (node.folder / "redis.conf").write_text(re.sub(r"(?m)^(dir|pidfile) .*", "", stock) + "search-workers 4\n")
     node.options.insert(0, "redis.conf")
 
     assert set(node.start().call("CONFIG", "GET", *names)[::2]) == set(names)
     assert "'array-slice-size' has no effect: arrays have one encoding" in node.log()
-    assert "'search-timeout' has no effect: it is a setting of the module RediSearch" in node.log()
+    assert "'search-workers' has no effect: it is a setting of the module RediSearch" in node.log()
     assert node.call("CONFIG", "REWRITE") == "OK"
-    assert "search-timeout 500" in (node.folder / "redis.conf").read_text().splitlines()
+    assert "search-workers 4" in (node.folder / "redis.conf").read_text().splitlines()
 
 
 @pytest.mark.parametrize(

@@ -47,6 +47,7 @@ public struct ExecutionSettings {
     let payloadVersion: RDBVersion
     let denialLogLength: Int
     let typeDefaults: TypeDefaults
+    public let search: SearchDirectives
     let followsRedis70: Bool
     let followsRedis88: Bool
     /// Whether a request with other bytes in place of CR and LF is refused, as in Valkey. Redis skips them.
@@ -92,6 +93,7 @@ public struct ExecutionSettings {
         payloadVersion = fileVersion.isOnlyOfRedis ? fileVersion : .redis7
         denialLogLength = configuration.denialLogLength
         typeDefaults = configuration.typeDefaults
+        search = configuration.search
         followsRedis70 = configuration.compatibleVersion == .redis70
         followsRedis88 = configuration.compatibleVersion == .redis88
         checksLineEnds = !followsRedis70 && !followsRedis88

@@ -24,7 +24,6 @@ final class Catalog: Sendable {
         /// They outrank the definitions of files.
         var shared: SharedDefinitions = [:]
         var staged: Definitions = [:]
-        var settings = SearchSettings()
     }
 
     let scheduler = Scheduler()
@@ -36,11 +35,6 @@ final class Catalog: Sendable {
 
     var definitions: Definitions { state.withLock { $0.items.mapValues(\.schema.definition) } }
     var indexes: [Index] { state.withLock { $0.items.values.map(\.index) } }
-
-    var settings: SearchSettings {
-        get { state.withLock { $0.settings } }
-        set { state.withLock { $0.settings = newValue } }
-    }
 
     /// - Parameter name: that of an index, or an alias.
     func item(named name: [UInt8]) -> Item? {

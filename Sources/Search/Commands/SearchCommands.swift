@@ -33,7 +33,7 @@ extension Call {
 
 enum SearchCommands {
     static let all = [
-        search, aggregate, hybrid, profile, information, tags, cursor, explain, explainInLines, list, configuration,
+        search, aggregate, hybrid, profile, information, tags, cursor, explain, explainInLines, list,
     ]
 
     private static func request(
@@ -183,7 +183,8 @@ enum SearchCommands {
             Command.reportingErrors { call in
                 let schema = try call.schema(orThrow: SearchRequest.error(forUnknownIndex: call.arguments[1].array))
                 let submission = Submission(type: SearchRequest.self, words: call.arguments.arrays, user: call.userName)
-                let request = try submission.parse(for: schema, call.catalog.settings, call.catalog.cursors).request
+                let request = try submission.parse(for: schema, call.executor.searchSettings, call.catalog.cursors)
+                    .request
                 write(request.plan?.subqueries.flatMap { $0.query.explanation(schema) } ?? [], call.reply)
             }
         )
@@ -203,37 +204,4 @@ enum SearchCommands {
         call.reply.set(names.count)
         for name in names { call.reply.simple(quoting: name) }
     }
-
-    private static let configuration = Command(
-        "ft.config",
-        "Reads or changes a setting for the queries that this node receives.",
-        arity: .atLeast(3),
-        flags: [.admin, .noscript],
-        group: .search,
-        since: "1.0.0",
-        scope: .nothing,
-        syntax: "action(GET | SET) <name> [<value>]",
-        Command.reportingErrors { call in
-            let (words, reply) = (call.arguments.arrays, call.reply)
-            let wanted = words[2].isWord("MAXPREFIXEXPANSIONS") ? "MAXEXPANSIONS" : words[2].keyword
-            let places = SearchSettings.names.indices.filter {
-                wanted == "*" || SearchSettings.names[$0].name == wanted
-            }
-            if words[1].isWord("SET"), words.count == 4 {
-                guard places.count == 1 else { throw SearchError.unsupported("The setting \(words[2].shown)") }
-                call.catalog.settings.numbers[places[0]] = try words[3].integer(
-                    for: wanted,
-                    in: SearchSettings.names[places[0]].range
-                )
-                return reply.ok()
-            }
-            guard words[1].isWord("GET"), words.count == 3 else { throw CommandError.syntax }
-            if reply.version == 3 { reply.map(places.count) } else { reply.array(places.count) }
-            for place in places {
-                if reply.version == 2 { reply.array(2) }
-                reply.simple(wanted == "*" ? SearchSettings.names[place].name : words[2].keyword)
-                reply.bulk(Int64(call.catalog.settings.numbers[place]))
-            }
-        }
-    )
 }

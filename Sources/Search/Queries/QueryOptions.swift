@@ -1,34 +1,7 @@
-// The options that FT.SEARCH, FT.AGGREGATE and FT.HYBRID have in common, and the settings of FT.CONFIG.
+// The options that FT.SEARCH, FT.AGGREGATE and FT.HYBRID have in common.
 
 internal import ApusCommands
 internal import ApusScatterGather
-
-struct SearchSettings: Equatable {
-    var dialect = 1
-    /// 0 for no limit.
-    var timeoutMilliseconds = 60_000
-    /// The most terms of a segment that one prefix, wildcard or fuzzy word may stand for.
-    var expansionLimit = 100_000
-    /// A shorter prefix matches nothing.
-    var shortestPrefix = 2
-
-    /// The names of FT.CONFIG, with the allowed values.
-    static let names: [(name: String, range: ClosedRange<Int>)] = [
-        ("DEFAULT_DIALECT", 1...4), ("TIMEOUT", 0...Int(Int32.max)), ("MAXEXPANSIONS", 1...Int(Int32.max)),
-        ("MINPREFIX", 1...1000),
-    ]
-
-    /// In the order of `names`.
-    var numbers: [Int] {
-        get { [dialect, timeoutMilliseconds, expansionLimit, shortestPrefix] }
-        set {
-            dialect = newValue[0]
-            timeoutMilliseconds = newValue[1]
-            expansionLimit = newValue[2]
-            shortestPrefix = newValue[3]
-        }
-    }
-}
 
 struct QueryOptions {
     var settings: SearchSettings

@@ -60,7 +60,7 @@ struct LocalQuery: Sendable {
         }
         let (request, deadline) = try submission.parse(
             for: item.schema,
-            shardRequest?.settings ?? catalog.settings,
+            shardRequest?.settings ?? call.executor.searchSettings,
             catalog.cursors
         )
         let mayLeave = mayLeave && !request.changesKeys

@@ -15,7 +15,10 @@ extension ScatterGather {
             guard let schema = catalog.item(named: submission.words[1])?.schema else {
                 throw submission.type.error(forUnknownIndex: submission.words[1])
             }
-            var shardRequest = ShardRequest(fingerprint: schema.fingerprint, settings: catalog.settings)
+            var shardRequest = ShardRequest(
+                fingerprint: schema.fingerprint,
+                settings: scatterGather.executor.searchSettings
+            )
             let (request, deadline) = try submission.parse(for: schema, shardRequest.settings, catalog.cursors)
             func finish(_ parts: [ShardResult]) {
                 if let conclusion {

@@ -23,8 +23,8 @@ extension ShardRequest {
         let value = try bytes.withBytes(Value.init(packed:))
         guard let fingerprint = UInt64(value[0].string?.shown ?? "") else { throw SearchError.malformedIndex }
         self.init(fingerprint: fingerprint, settings: SearchSettings(), wantsOnlyStatistics: value[2].isTrue)
-        settings.numbers = try SearchSettings.names.enumerated().map { place, setting in
-            guard setting.range.contains(value[1][place].integer) else { throw SearchError.malformedIndex }
+        settings.numbers = try SearchSettings.ranges.enumerated().map { place, range in
+            guard range.contains(value[1][place].integer) else { throw SearchError.malformedIndex }
             return value[1][place].integer
         }
         statistics = value[3].isAbsent ? nil : Statistics(packed: value[3])
