@@ -177,24 +177,10 @@ struct ChangeForwarder {
     }
 
     private mutating func copy(_ keys: ArraySlice<Key>, in database: Int) throws {
-        let connection = try source.connection(to: source.entry)
-        try connection.select(database)
-        // Servers before version 7 know only the time that is left.
-        let isAbsolute = try keyFinder.knows("PEXPIRETIME")
-        let reads = keys.flatMap { key -> [Request] in
-            [["DUMP", key.name], [isAbsolute ? "PEXPIRETIME" : "PTTL", key.name]]
-        }
-        let replies = try connection.callAll([["ROLE"]] + reads + [["ROLE"]])
-        let readings = (replies[0].replicationOffset, replies[replies.count - 1].replicationOffset)
-        for (index, key) in keys.enumerated() {
-            copies[key] = readings
-            guard let payload = replies[1 + 2 * index].bytes, let time = replies[2 + 2 * index].integer, time >= -1
-            else {
-                try writer.write(["DEL", key.name], to: key)
-                continue
-            }
-            let expiry = isAbsolute ? Int64(time) : Clock.unixMilliseconds() + Int64(min(time, 1 << 60))
-            try writer.restore(StoredKey(key: key, payload: payload, expiry: time < 0 ? nil : expiry))
+        let (values, offsets) = try source.dump(keys, in: database, &keyFinder)
+        for (key, stored) in zip(keys, values) {
+            copies[key] = offsets
+            if let stored { try writer.restore(stored) } else { try writer.write(["DEL", key.name], to: key) }
         }
     }
 }

@@ -48,13 +48,13 @@ struct ImportWatch {
             }
             let offsets = try source.offsets()
             usleep(Self.turnMicroseconds)
-            let states = try followers.map { try $0.state() }
+            let states = try followerStates()
             try source.requireSameSlots()
             let survey = try targetWatch.requireNoLoss()
             if compared?.hasSamePrimaries(as: survey) == false { compared = nil }
             guard states.allSatisfy(\.hasSnapshot) else { continue }
             let hasCaughtUp = zip(states, offsets).allSatisfy { $0.offset >= $1 }
-            let writesNow = states.reduce(0) { $0 + $1.writeCount }
+            let writesNow = states.total(\.writeCount)
             let hasWritten = exchange(&writeCount, with: writesNow) != writesNow
             let isQuiet = hasCaughtUp && survey.owners.allSatisfy(\.isUp) && states.allSatisfy(\.isExact) && !hasWritten
             quietTurnCount = isQuiet ? quietTurnCount + 1 : 0
@@ -72,7 +72,7 @@ struct ImportWatch {
             case .verified where isQuiet:
                 guard verified?.hasSamePrimaries(as: try targetWatch.settle()) == true else { continue }
                 try source.differences(from: target).forEach(reporter.note)
-                if case let extra = states.reduce(0, { $0 + $1.extraKeyCount }), extra > 0 {
+                if case let extra = states.total(\.extraKeyCount), extra > 0 {
                     reporter.note("The cluster also has \(counted(extra, "key")) that the source lacks.")
                 }
                 reporter.note(
@@ -105,7 +105,7 @@ struct ImportWatch {
     /// - Returns: the state of the cluster before that; nil if it must be tried again.
     private mutating func verify(writeCount: Int) throws -> Survey? {
         let survey = try targetWatch.settle()
-        let changeCount = try followers.reduce(0) { $0 + (try $1.state().definitionChangeCount) }
+        let changeCount = try followerStates().total(\.definitionChangeCount)
         let needsSnapshot = !ruleKeys.isEmpty || changeCount != definitionChangeCount
         failedRepairCount = 0
         guard target.verifies else {
@@ -141,7 +141,7 @@ struct ImportWatch {
         let result = try Comparison.run(source.shards, with: target.cluster, repairing: .rules) { [self] in
             tally.add($0)
             // A key that changes meanwhile differs from the snapshot.
-            guard try mayCopyAgain || followers.reduce(0, { $0 + (try $1.state().writeCount) }) == writeCount else {
+            guard try mayCopyAgain || followerStates().total(\.writeCount) == writeCount else {
                 throw SourceHasChanged()
             }
         }
@@ -151,7 +151,7 @@ struct ImportWatch {
         if targetWatch.hasSeenFailover { try requireNoLostDeletion() }
         // DUMP cannot repair the series of a rule.
         guard Set(result.repaired).isDisjoint(with: result.differing) else {
-            guard try followers.reduce(0, { $0 + (try $1.state().writeCount) }) == writeCount else {
+            guard try followerStates().total(\.writeCount) == writeCount else {
                 throw SourceHasChanged()
             }
             throw AdminError(
@@ -173,7 +173,7 @@ struct ImportWatch {
         // The source may have deleted a key after the snapshot from which it was repaired.
         let deleted = mayCopyAgain ? try source.lacking(result.repaired) : []
         for follower in followers { follower.distrust(deleted) }
-        guard try followers.reduce(0, { $0 + (try $1.state().definitionChangeCount) }) == changeCount else {
+        guard try followerStates().total(\.definitionChangeCount) == changeCount else {
             throw SourceHasChanged()
         }
         try result.definitions.requireAgreement()
@@ -198,6 +198,8 @@ struct ImportWatch {
         for follower in followers { follower.distrust(recopied) }
     }
 
+    private func followerStates() throws -> [Follower.State] { try followers.map { try $0.state() } }
+
     private func requireNoFailover() throws {
         guard targetWatch.hasSeenFailover else { return }
         throw AdminError("A primary of the cluster was replaced meanwhile, so copied keys may be lost.")
@@ -219,4 +221,8 @@ struct ImportWatch {
             "After a failover, the cluster has \(counted(left.count, "key")) that the source lacks, for example \(example)."
         )
     }
+}
+
+extension [Follower.State] {
+    fileprivate func total(_ count: (Follower.State) -> Int) -> Int { reduce(0) { $0 + count($1) } }
 }

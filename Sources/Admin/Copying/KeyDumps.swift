@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusCoordination
 internal import ApusLink
 internal import ApusProtocol
+internal import ApusSystem
 
 struct KeyDumps: SnapshotSource {
     let shard: ImportSource.Shard
@@ -11,22 +12,39 @@ struct KeyDumps: SnapshotSource {
     let keys: [Key]
 
     func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
-        let connection = try Connection(to: shard.address, shard.access)
+        let source = RemoteCluster(entry: shard.address, shard.access)
+        var keyFinder = KeyFinder(source)
         for (database, keys) in Dictionary(grouping: keys.filter { shard.slots.contains($0.slot) }, by: \.database) {
-            try connection.select(database)
             for some in keys.chunks(of: 100) {
-                let payloads = try connection.callAll(some.map { ["DUMP", $0.name] })
-                let times = try connection.pipeline(some.map { ["PEXPIRETIME", $0.name] })
-                for (key, (payload, time)) in zip(some, zip(payloads, times)) {
-                    guard let bytes = payload.bytes, time.integer != -2 else { continue }
-                    let expiry = time.integer.flatMap { $0 < 0 ? nil : Int64($0) }
-                    try consumer.add(
-                        StoredKey(key: key, payload: bytes, expiry: expiry, isExpiryKnown: time.error == nil)
-                    )
-                    try onPiece(bytes.count)
+                for case let stored? in try source.dump(some, in: database, &keyFinder).values {
+                    try consumer.add(stored)
+                    try onPiece(stored.payload.count)
                 }
             }
         }
         try consumer.finish()
+    }
+}
+
+extension RemoteCluster {
+    /// Reads keys of the entry node between two readings of its replication offset. A missing key has the value nil.
+    func dump(_ keys: ArraySlice<Key>, in database: Int, _ keyFinder: inout KeyFinder) throws -> (
+        values: [StoredKey?], offsets: (before: Int, after: Int)
+    ) {
+        // Servers before version 7 know only the time that is left.
+        let isAbsolute = try keyFinder.knows("PEXPIRETIME")
+        let reads = keys.flatMap { key -> [Request] in
+            [["DUMP", key.name], [isAbsolute ? "PEXPIRETIME" : "PTTL", key.name]]
+        }
+        let connection = try connection(to: entry)
+        try connection.select(database)
+        let replies = try connection.callAll([["ROLE"]] + reads + [["ROLE"]])
+        let values = keys.enumerated().map { index, key -> StoredKey? in
+            guard let payload = replies[1 + 2 * index].bytes, let time = replies[2 + 2 * index].integer, time >= -1
+            else { return nil }
+            let expiry = isAbsolute ? Int64(time) : Clock.unixMilliseconds() + Int64(min(time, 1 << 60))
+            return StoredKey(key: key, payload: payload, expiry: time < 0 ? nil : expiry, isExpiryKnown: isAbsolute)
+        }
+        return (values, (replies[0].replicationOffset, replies[replies.count - 1].replicationOffset))
     }
 }
