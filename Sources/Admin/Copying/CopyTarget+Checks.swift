@@ -7,18 +7,15 @@ internal import ApusProtocol
 extension CopyTarget {
     /// Throws if the cluster lacks a database, a right or the room.
     ///
-    /// - Parameter sourceByteCount: the memory of keys and indexes in a running source.
+    /// - Parameter indexBytes: the memory of the indexes on each primary; nil if it is not known.
     /// - Returns: a sentence that compares the sizes.
-    func require(_ inventory: Inventory, sourceByteCount: Int? = nil) throws -> String {
-        // Only building an index shows its size.
-        let hasIndexes = !inventory.definitions.indexes.isEmpty
-        let indexBytes =
-            hasIndexes ? sourceByteCount.map { max(0, $0 - inventory.byteCount) } ?? inventory.byteCount : 0
+    func require(_ inventory: Inventory, indexBytes: [NodeID: Int]?) throws -> String {
         try require(databases: inventory.databases)
         if !inventory.libraries.isEmpty { try rights.requireOnAll([["FUNCTION", "LOAD", "REPLACE", ""]]) }
         try require(inventory.definitions)
         let replacedShare = flushes ? 0 : try presentShare(of: inventory.samples.values)
-        var totalRoom: Int? = 0
+        let hasIndexes = !inventory.definitions.indexes.isEmpty
+        var (totalRoom, isFull) = (Int?.some(0), false)
         for owner in survey.owners {
             try require(payloadOf: inventory.largestPayloadByteCount, on: owner)
             let limit = owner.info.number("maxmemory")
@@ -28,7 +25,7 @@ extension CopyTarget {
                 totalRoom = nil
                 continue
             }
-            let keyBytes = inventory.byteCount(on: owner) + indexBytes / slotCount * owner.line.slots.count
+            let keyBytes = inventory.byteCount(on: owner) + (indexBytes?[owner.id] ?? 0)
             // Tables grow in steps, and the requests wait in buffers.
             let needed = keyBytes + keyBytes / 20 + 2 * inventory.largestPayloadByteCount + min(keyBytes, 1 << 20)
             let used = owner.info.number("used_memory") - owner.info.number("mem_not_counted_for_evict")
@@ -36,17 +33,37 @@ extension CopyTarget {
             let room = max(0, limit - used + freed)
             guard needed <= room else {
                 throw AdminError(
-                    "The keys for \(owner.address) need about \(byteText(needed)), and it has room for \(byteText(room)) "
-                        + "below its maxmemory. Raise that limit, or add shards."
+                    "The keys \(hasIndexes ? "and indexes " : "")for \(owner.address) need about \(byteText(needed)), "
+                        + "and it has room for \(byteText(room)) below its maxmemory. Raise that limit, or add shards."
                         + (evicts ? " For a cache, pass --allow-evictions." : "") + " Nothing was changed."
                 )
             }
             totalRoom = totalRoom.map { $0 + room }
+            isFull = isFull || used > limit
         }
-        return "The data need about \(byteText(inventory.byteCount + indexBytes))"
-            + (totalRoom.map { ", and the cluster has room for \(byteText($0))." } ?? ".")
-            + (hasIndexes && sourceByteCount == nil
-                ? " The indexes count as much as the keys, but may need several times that." : "")
+        let indexTotal = indexBytes?.values.reduce(0, +)
+        var text = "The data need about \(byteText(inventory.byteCount + (indexTotal ?? 0)))"
+        if hasIndexes { text += indexTotal.map { ", with \(byteText($0)) for indexes" } ?? " without their indexes" }
+        text += totalRoom.map { ", and the cluster has room for \(byteText($0))." } ?? "."
+        guard hasIndexes, isFull, deletesKeys else { return text }
+        return text + " A primary is above its maxmemory, so it cannot try the indexes before its keys are deleted."
+    }
+
+    /// Estimates the memory of a running source's indexes on each primary, from the memory that its keys do not explain.
+    func indexBytes(of inventory: Inventory, sourceByteCount: Int) -> [NodeID: Int] {
+        let total = inventory.definitions.indexes.isEmpty ? 0 : max(0, sourceByteCount - inventory.byteCount)
+        return Dictionary(survey.owners.map { ($0.id, total / slotCount * $0.line.slots.count) }) { $1 }
+    }
+
+    /// Reads the files again, and measures the indexes for each primary. Returns nil if no limit depends on that.
+    func indexBytes(of inventory: Inventory, in files: [SnapshotFile], _ newTally: () -> ProgressCounter) throws
+        -> [NodeID: Int]?
+    {
+        guard hasMemoryLimit, !inventory.definitions.indexes.isEmpty else { return nil }
+        var sample = IndexSample(of: inventory.definitions.indexes, for: survey)
+        let tally = newTally()
+        for file in files { try file.read(into: &sample, onPiece: tally.add) }
+        return sample.byteCounts()
     }
 
     /// Throws unless all primaries have the databases.
@@ -72,9 +89,7 @@ extension CopyTarget {
     }
 
     private func require(payloadOf byteCount: Int, on owner: Survey.Node) throws {
-        for name in ["proto-max-bulk-len", "client-query-buffer-limit"] {
-            let settings = try cluster.connection(to: owner).attempt("CONFIG", "GET", name).fields
-            guard let limit = settings[name]?.integer, byteCount > limit else { continue }
+        for (name, limit) in try cluster.connection(to: owner).payloadLimits() where byteCount > limit {
             throw AdminError(
                 "The largest value has \(byteCount) bytes, and \(name) of \(owner.address) allows \(limit)."
             )
@@ -87,5 +102,14 @@ extension CopyTarget {
         let sample = Array(keys.prefix(1000))
         let replies = try KeyWriter(entry: cluster.entry, cluster.access).read(sample) { [["EXISTS", $0]] }
         return Double(replies.count { $0[0].integer == 1 }) / Double(sample.count)
+    }
+}
+
+extension Connection {
+    /// The directives that limit the size of a value in RESTORE, as far as the user may read them.
+    func payloadLimits() throws -> [(name: String, byteCount: Int)] {
+        try ["proto-max-bulk-len", "client-query-buffer-limit"].compactMap { name in
+            try attempt("CONFIG", "GET", name).fields[name]?.integer.map { (name, $0) }
+        }
     }
 }

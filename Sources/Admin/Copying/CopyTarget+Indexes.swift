@@ -34,14 +34,13 @@ extension CopyTarget {
         for owner in survey.owners where !definitions.isEmpty {
             let connection = try cluster.connection(to: owner)
             for index in definitions.indexes {
-                var probe = index.commands[0]
-                probe.words.replaceSubrange(1...1, with: [name, "SKIPINITIALSCAN".requestBytes])
-                let synonyms = index.commands.filter { $0.words[0] == "FT.SYNUPDATE".requestBytes }.map {
-                    Request(words: [$0.words[0], name] + $0.words.dropFirst(2))
-                }
-                let replies = try connection.pipeline([probe] + synonyms + [["FT._DROPINDEXIFX", name]])
+                let replies = try connection.pipeline(
+                    index.commands(forTrialNamed: name) + [["FT._DROPINDEXIFX", name]]
+                )
                 // Room has a check of its own.
-                guard let refusal = replies.compactMap(\.error).first, !refusal.hasPrefix("OOM") else { continue }
+                guard let refusal = replies.compactMap(\.error).first, ErrorKind(refusal) != .outOfMemory else {
+                    continue
+                }
                 throw AdminError("\(owner.address) would refuse \(index.title): \(refusal)")
             }
             if !definitions.dictionaries.isEmpty { try connection.call("FT.DICTDEL", name, name) }
@@ -56,11 +55,12 @@ extension CopyTarget {
     func adopt(_ definitions: Definitions, replacesUnknown: Bool = false) throws -> Bool {
         guard !definitions.isEmpty else { return true }
         let (writer, survey) = (try KeyWriter(entry: cluster.entry, cluster.access), try cluster.steadySurvey())
-        let wanting = try definitions.indexes.filter {
-            try !likenesses(of: $0, in: survey).isSubset(of: replacesUnknown ? [.same] : [.same, .unknown])
-        }
-        for index in wanting where try likenesses(of: index, in: survey) != [.absent] {
-            try writer.callAllPrimaries(["FT._DROPINDEXIFX", index.name])
+        var wanting: [Definitions.Index] = []
+        for index in definitions.indexes {
+            let found = try likenesses(of: index, in: survey)
+            guard !found.isSubset(of: replacesUnknown ? [.same] : [.same, .unknown]) else { continue }
+            if found != [.absent] { try writer.callAllPrimaries(["FT._DROPINDEXIFX", index.name]) }
+            wanting.append(index)
         }
         for command in wanting.flatMap(\.commands) + definitions.dictionaries { try writer.callAllPrimaries(command) }
         var isCompared = true

@@ -26,8 +26,9 @@ struct CopyTarget: Sendable {
     var verifies: Bool { options.verifies && rights.mayVerify }
     var deletesKeys: Bool { flushes && survey.keyCount > 0 }
 
+    var hasMemoryLimit: Bool { survey.owners.contains { $0.info.number("maxmemory") > 0 } }
     /// Whether a copy deletes keys, or could evict some.
-    var isAtRisk: Bool { deletesKeys || survey.owners.contains { $0.info.number("maxmemory") > 0 } }
+    var isAtRisk: Bool { deletesKeys || hasMemoryLimit }
 
     var plan: [String] {
         guard deletesKeys else { return [] }
@@ -98,7 +99,9 @@ struct CopyTarget: Sendable {
                 throw AdminError("\(error) It may lack its write quorum.", cause: .connection)
             }
             // Room and rights have checks of their own, and the autopilot may have moved the slot.
-            refusal = replies.compactMap(\.error).first { !["OOM", "NOPERM", "MOVED"].contains(where: $0.hasPrefix) }
+            refusal = replies.compactMap(\.error).first {
+                ![.outOfMemory, .noPermission, .moved].contains(ErrorKind($0))
+            }
             return refusal.map { !Redirection.allowsRetry(after: $0) } ?? true
         }
         if let refusal { throw AdminError("\(owner.address) would refuse the keys: \(refusal)") }
@@ -140,6 +143,13 @@ extension InfoFields {
 }
 
 extension Survey {
+    /// For each slot, the place of its owner in `owners`.
+    var ownerPlaces: [Int] {
+        var places = [Int](repeating: 0, count: slotCount)
+        for (place, owner) in owners.enumerated() { for slot in owner.line.slots { places[slot] = place } }
+        return places
+    }
+
     /// Whether no primary was replaced. Slots may have moved, which loses no key.
     func hasSamePrimaries(as other: Survey) -> Bool { owners.allSatisfy { other[$0.id]?.isPrimary != false } }
 

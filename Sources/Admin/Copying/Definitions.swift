@@ -10,6 +10,24 @@ struct Definitions: Sendable {
         var name: [UInt8] { commands[0].words[1] }
         var aliases: [[UInt8]] { commands.filter { $0.words[0] == "FT.ALIASUPDATE".requestBytes }.map { $0.words[1] } }
         var title: String { "the index \(Key(database: 0, name: name))" }
+        var prefixes: ArraySlice<[UInt8]> { commands[0].words[prefixPlaces] }
+
+        /// The places of the prefixes in the first command.
+        private var prefixPlaces: Range<Int> {
+            guard let option = commands[0].words.dropFirst(2).firstIndex(of: "PREFIX".requestBytes) else {
+                return 0..<0
+            }
+            return option + 2..<option + 2 + (commands[0].number(at: option + 1) ?? 0)
+        }
+
+        /// The commands for a copy under another name, which covers no key and has no alias.
+        func commands(forTrialNamed name: [UInt8]) -> [Request] {
+            var copy = commands.filter { $0.words[0] != "FT.ALIASUPDATE".requestBytes }
+            for place in copy.indices { copy[place].words[1] = name }
+            for place in prefixPlaces { copy[0].words[place] = name + copy[0].words[place] }
+            copy[0].words.insert("SKIPINITIALSCAN".requestBytes, at: 2)
+            return copy
+        }
 
         func isMade(by others: [Request]) -> Bool { Set(commands.map(\.words)) == Set(others.map(\.words)) }
     }

@@ -31,7 +31,9 @@ extension RemoteCluster {
         let inventory =
             try target.isAtRisk || source.mayHaveModules() ? Inventory(of: source.shards, for: target, reading) : nil
         let sizes =
-            try inventory.map { try target.require($0, sourceByteCount: source.dataByteCount) }
+            try inventory.map {
+                try target.require($0, indexBytes: target.indexBytes(of: $0, sourceByteCount: source.dataByteCount))
+            }
             ?? "The data take \(byteText(source.dataByteCount)) in the source."
         let servers =
             source.shards.count == 1

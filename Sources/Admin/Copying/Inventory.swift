@@ -20,6 +20,8 @@ struct Inventory: Sendable {
     private(set) var rules = CompactionRules()
     /// The first names of what is left out, and the number of all.
     private var omissions = (names: [String](), count: 0)
+    /// The number of values that the cluster could not try, and one of its errors.
+    private var untried = (count: 0, reason: "")
     /// The slots of which several sources have keys.
     private(set) var sharedSlots = SlotSet()
     /// The smallest payload of each type, by the number of the type in the file.
@@ -33,8 +35,16 @@ struct Inventory: Sendable {
 
     /// Sentences about all that will not be in the cluster as it is in the source.
     var remarks: [String] {
-        (omissions.names.isEmpty
-            ? [] : ["Left out: \(listed(omissions.names, separator: "; ", total: omissions.count))."]) + rules.remarks
+        var remarks: [String] = []
+        if !omissions.names.isEmpty {
+            remarks.append("Left out: \(listed(omissions.names, separator: "; ", total: omissions.count)).")
+        }
+        if untried.count > 0 {
+            remarks.append(
+                "The cluster could not try \(counted(untried.count, "value")), and may refuse one after its keys are deleted: \(untried.reason)"
+            )
+        }
+        return remarks + rules.remarks
             + Dictionary(grouping: libraries, by: heading(ofLibrary:)).filter { $0.value.count > 1 }.keys.sorted().map {
                 "The sources have different versions of the function library \"\($0)\". The cluster gets any one of them."
             }
@@ -49,10 +59,11 @@ struct Inventory: Sendable {
 
     /// Reads all keys and decodes their values.
     ///
-    /// - Parameter cluster: the target, which must let its user write these keys.
+    /// - Parameter cluster: the target, which must let its user write these keys. If the copy deletes keys, the
+    ///   target must also decode the values.
     init(of sources: [some SnapshotSource], for cluster: CopyTarget, _ tally: ProgressCounter) throws {
         let parts = concurrently(sources, width: 4) { source in
-            var taker = Taker(rights: cluster.rights)
+            var taker = Taker(rights: cluster.rights, trial: cluster.deletesKeys ? try ValueTrial(on: cluster) : nil)
             try source.read(into: &taker, onPiece: tally.add)
             return taker.inventory
         }
@@ -68,6 +79,7 @@ struct Inventory: Sendable {
             definitions.merge(part.definitions)
             rules.merge(part.rules)
             omissions = (omissions.names + part.omissions.names, omissions.count + part.omissions.count)
+            if part.untried.count > 0 { untried = (untried.count + part.untried.count, part.untried.reason) }
             sharedSlots.formUnion(SlotSet(part.samples.keys.filter { samples[$0] != nil }))
             samples.merge(part.samples) { $1 }
         }
@@ -77,6 +89,7 @@ struct Inventory: Sendable {
 
     private struct Taker: SnapshotConsumer {
         let rights: TargetRights
+        var trial: ValueTrial?
         var inventory = Inventory()
         var unchecked: [Key] = []
         let inspector = PayloadInspector()
@@ -102,9 +115,11 @@ struct Inventory: Sendable {
             }
             inventory.largestPayloadByteCount = max(inventory.largestPayloadByteCount, payload.count)
             inventory.samples[slot] = key
+            // All servers take any string.
+            if type != RDBType.string.rawValue { try trial?.add(stored) }
             guard rights.areKeysRestricted else { return }
             unchecked.append(key)
-            if unchecked.count >= 10_000 { try finish() }
+            if unchecked.count >= 10_000 { try checkRights() }
         }
 
         mutating func add(library: [UInt8]) { inventory.libraries.insert(library) }
@@ -116,6 +131,12 @@ struct Inventory: Sendable {
             inventory.omissions.count += 1
         }
 
-        mutating func finish() throws { try rights.require(keys: exchange(&unchecked, with: [])) }
+        mutating func finish() throws {
+            try checkRights()
+            try trial?.finish()
+            if let trial { inventory.untried = trial.untried }
+        }
+
+        private mutating func checkRights() throws { try rights.require(keys: exchange(&unchecked, with: [])) }
     }
 }

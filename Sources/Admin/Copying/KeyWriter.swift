@@ -48,6 +48,11 @@ final class KeyWriter {
 
     /// Sends the same reads for each key, and returns their replies. Errors are replies, unless they may pass.
     func read(_ keys: [Key], _ requests: (_ name: [UInt8]) -> [Request]) throws -> [[Reply]] {
+        try ask(keys) { requests(keys[$0].name) }
+    }
+
+    /// Like `read`, but `requests` gets an index into `keys`. It must return the same number of requests for each.
+    func ask(_ keys: [Key], _ requests: (_ index: Int) -> [Request]) throws -> [[Reply]] {
         struct Place: Hashable { let owner: Int, database: Int }
         var answers = [[Reply]?](repeating: nil, count: keys.count)
         try repeatWhilePassing {
@@ -57,7 +62,7 @@ final class KeyWriter {
             for (place, share) in shares {
                 let connection = try cluster.connection(to: primaries[place.owner])
                 try connection.select(forCopy: place.database)
-                let replies = try connection.pipeline(share.flatMap { requests(keys[$0].name) })
+                let replies = try connection.pipeline(share.flatMap(requests))
                 for (index, replies) in zip(share, replies.chunks(of: replies.count / share.count)) {
                     let refusal = replies.compactMap(\.error).first(where: Redirection.allowsRetry)
                     if let refusal {

@@ -19,7 +19,8 @@ extension RemoteCluster {
         }
         let inventory = try Inventory(of: files, for: target, tally("Verifying the backup", reporter))
         let repeatedCount = try RepeatedKeys.count(in: files, slots: inventory.sharedSlots)
-        let sizes = try target.require(inventory)
+        let indexBytes = try target.indexBytes(of: inventory, in: files) { tally("Measuring the indexes", reporter) }
+        let sizes = try target.require(inventory, indexBytes: indexBytes)
         let (keys, parts) = (
             counted(manifest?.keyCount ?? inventory.keyCount - repeatedCount, "key"),
             counted(files.count, manifest == nil ? "file" : "shard")

@@ -6,8 +6,11 @@ internal import ApusLink
 struct ServerSettings {
     /// The rules of each user; nil if this user may not list them.
     private let users: [String: Set<Substring>]?
-    /// Those that decide what later commands make of filters and time series.
     private var directives: [String: String] = [:]
+
+    /// These decide what later commands make of filters, time series and queries. The limits of search are left out,
+    /// because their defaults differ from those of Redis.
+    private static let directivePatterns = ["ts-*", "bf-*", "cf-*", "search-default-dialect", "search-min-prefix"]
 
     /// Servers of different versions list or omit these rules, with the same meaning.
     private static let impliedRules: Set<Substring> = [
@@ -16,7 +19,7 @@ struct ServerSettings {
 
     init(of connection: Connection) throws {
         let replies = try connection.pipeline(
-            [["ACL", "LIST"]] + ["ts-*", "bf-*", "cf-*"].map { ["CONFIG", "GET", $0] }
+            [["ACL", "LIST"]] + Self.directivePatterns.map { ["CONFIG", "GET", $0] }
         )
         let lines = replies[0].elements.map { $0.text.split(separator: " ") }.filter { $0.count > 1 }
         let rules = lines.map { (String($0[1]), Set($0.dropFirst(2)).subtracting(Self.impliedRules)) }
