@@ -2,7 +2,7 @@
 
 It checks that no acknowledged write is lost, doubled or reordered, that no value vanishes after a read has shown it,
 and that the cluster recovers by itself. Other clients use the gateway, with pipelines and blocking pops,
-and with transactions across shards, which must be atomic and isolated.
+and with transactions across shards, which must be atomic and isolated. Queries of search must count each document once.
 A seed repeats the choice of faults, but not the timing of the servers.
 With --autopilot, the nodes run the cluster themselves, and return from their faults with other files than their own.
 With --refusals, shards are full, paused or down, or move slots key by key, and clients publish, subscribe and leave.
@@ -28,6 +28,7 @@ from mishaps import KINDS
 from network import Network
 from refusal_trial import RefusalTrial
 from refusals import FAULTS
+from search_trial import SearchTrial
 from settings import Goal, Settings
 from trial import HandOverTrial, Tally
 
@@ -108,7 +109,9 @@ def end_with_parent() -> None:
 def make_trial(settings: Settings, network: Network) -> AutopilotTrial | HandOverTrial:
     if settings.kinds:
         return AutopilotTrial(settings, network)
-    kind = RefusalTrial if settings.refusals else ControlTrial if settings.skips_reservations else HandOverTrial
+    if settings.refusals:
+        return RefusalTrial(settings, network)
+    kind = ControlTrial if settings.skips_reservations else HandOverTrial if settings.is_control else SearchTrial
     return kind(settings, network)
 
 

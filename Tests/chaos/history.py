@@ -43,6 +43,7 @@ class Kind(enum.Enum):
     REPEATED = "messages that arrived twice"
     ABANDONED = "changes by commands whose clients had left"
     LINGERING = "clients that had left, but kept their places"
+    MISCOUNTED = "queries that have not counted each document once"
 
 
 #: One kind for each check of isolation.

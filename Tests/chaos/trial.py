@@ -1,6 +1,7 @@
 """Takes one cluster through rounds of faults, until it has done enough or a check fails."""
 
 import abc
+import contextlib
 import random
 import shutil
 import tempfile
@@ -55,7 +56,7 @@ class Tally:
             "{rounds} rounds, {faults} faults, {primaries} new primaries, {slots} moved slots, {reads} reads, "
             "{writes} writes acknowledged, {unknown} unknown, {gateway} commands on the gateway, {pops} pops, "
             "{gateway unknown} unknown there, {transactions} transactions across shards, "
-            "{transactions unknown} unknown, {lost} lost, {failures} failed clusters"
+            "{transactions unknown} unknown, {searches} searches, {lost} lost, {failures} failed clusters"
         ).format_map(self.counts)
 
 
@@ -99,6 +100,10 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         self._gateway = GatewayWorkload(nodes, self._workload.lists, rate / 2, patience, self._chance)
         self._transactions = TransactionWorkload(nodes, self._workload.lists, self._settings, self._chance)
 
+    def _further_clients(self, before: AnyLayout) -> contextlib.AbstractContextManager[None]:
+        """Runs the clients of a subclass during a round."""
+        return contextlib.nullcontext()
+
     def _has_result(self) -> bool:
         return bool(self._anomalies)
 
@@ -121,7 +126,12 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         counts["rounds"] += 1
         self._journal.note(f"round {counts['rounds']} begins with the primaries {list(before.primaries)}")
         older = {history.key for history in self._workload.histories()}
-        with self._workload.running(before), self._gateway.running(), self._transactions.running(before):
+        with (
+            self._further_clients(before),
+            self._workload.running(before),
+            self._gateway.running(),
+            self._transactions.running(before),
+        ):
             counts["faults"] += self._cause_faults(before)
             healed = time.monotonic()
             self._cluster.wait_until(lambda: self._workload.require_writes_since(healed))
