@@ -38,6 +38,27 @@ import Testing
         #expect(areDue == [false, true, true])
     }
 
+    @Test(arguments: [(true, 9900), (false, 500)])
+    func `keeps its end without one contact only if the voters are even`(areEven: Bool, expected: Int) {
+        var (lease, terms) = (Lease(), terms())
+        terms.canSpareContact = areEven
+        lease.count([start, start], terms, at: start)
+
+        lease.count([start + .milliseconds(400)], terms, at: start + .milliseconds(500))
+
+        #expect(lease.end == start + .milliseconds(expected))
+    }
+
+    @Test func `ends at once without two contacts, also if the voters are even`() {
+        var (lease, terms) = (Lease(), terms())
+        terms.canSpareContact = true
+        lease.count([start, start], terms, at: start)
+
+        lease.count([], terms, at: start + .milliseconds(500))
+
+        #expect(lease.end == start + .milliseconds(500))
+    }
+
     @Test func `reports once that it has ended`() {
         var lease = Lease()
         _ = lease.update(terms(), at: start)

@@ -78,6 +78,22 @@ import Testing
     }
 
     @Test(arguments: 0..<3)
+    func `by CLUSTER FAILOVER never stops the other one of two shards`(seed: UInt64) throws {
+        var failover = try FailoverCluster(seed: seed, primaries: 2, replicasEach: 1)
+        for new in [2, 0, 2, 0] {
+            try failover.cluster.administer(new) { (state, now) throws(ClusterError) in
+                try state.failover(.agreed, at: now)
+            }
+
+            let hasStopped = failover.run(within: .seconds(3)) { !$0.serves(1) }
+
+            #expect(!hasStopped && failover.owner(ofShare: 0) == new, "seed \(seed)")
+            try failover.settle("the failover was not settled")
+        }
+        #expect(failover.violations.isEmpty, "seed \(seed)")
+    }
+
+    @Test(arguments: 0..<3)
     func `moves one spare replica to a primary that has lost all of its own`(seed: UInt64) throws {
         var failover = try FailoverCluster(seed: seed, primaries: 3, replicasEach: 2)
         let orphan = failover.replicas(of: 0)
