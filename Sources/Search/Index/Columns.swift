@@ -1,11 +1,11 @@
-// The values of the documents in a segment, by their numbers. A column takes no room after its last value.
+// The values of the documents in a segment, by their numbers.
 
 internal import ApusKeyspace
 internal import ApusProtocol
 
 struct NumberColumn {
-    /// The first value of each document; NaN for none.
-    private var values: [Double] = []
+    /// The first value of each document.
+    private var values = DocumentValues<Double>()
     /// The further values of documents that have several, in the order of the documents.
     private(set) var others: [(document: Int, value: Double)] = []
     /// The documents that have a value, ordered by the first one.
@@ -15,15 +15,22 @@ struct NumberColumn {
     var usedBytes: Int { values.usedBytes + others.usedBytes + order.usedBytes }
 
     subscript(document: Int) -> Double? {
-        @inline(__always) get { document < values.count && !values[document].isNaN ? values[document] : nil }
+        @inline(__always) get {
+            let value = values[document]
+            return value.isGap ? nil : value
+        }
     }
 
     /// Documents must come in ascending order.
     mutating func add(_ value: Double, to document: Int) {
-        assert(document >= values.count - 1, "documents must ascend")
-        guard values.count <= document else { return others.append((document, value)) }
-        while values.count < document { values.append(.nan) }
-        values.append(value)
+        guard document != values.lastDocument else { return others.append((document, value)) }
+        values.append(value, for: document)
+    }
+
+    /// Appends the values of the documents to which `place` gives a new number.
+    fileprivate mutating func append(_ other: NumberColumn, _ place: (Int) -> Int?) {
+        other.values.forEach { document, value in if let new = place(document) { values.append(value, for: new) } }
+        for (document, value) in other.others { if let new = place(document) { others.append((new, value)) } }
     }
 
     @inline(__always)
@@ -42,11 +49,10 @@ struct NumberColumn {
     /// - Parameter isSearched: whether `documents(in:)` will be called.
     mutating func finish(isSearched: Bool) {
         guard !isEmpty else { return }
-        values.fit()
+        values.finish()
         guard isSearched else { return }
-        let pairs = values.indices.lazy.filter { [values] in !values[$0].isNaN }.map { [values] in
-            (values[$0], UInt32($0))
-        }
+        var pairs: [(Double, UInt32)] = []
+        values.forEach { pairs.append(($1, UInt32($0))) }
         order = pairs.sorted { $0.0 < $1.0 }.map(\.1)
     }
 
@@ -59,7 +65,7 @@ struct NumberColumn {
 
 /// Each distinct text is stored once, and has a code.
 struct TextColumn {
-    private var codes: [UInt32] = []
+    private var codes = DocumentValues<UInt32>()
     private var texts: StringIndex?
 
     var isEmpty: Bool { codes.isEmpty }
@@ -68,23 +74,28 @@ struct TextColumn {
     var codeCount: Int { (texts?.count ?? 0) + 1 }
 
     /// 0 if the document has no text.
-    @inline(__always) func code(of document: Int) -> Int { document < codes.count ? Int(codes[document]) : 0 }
+    @inline(__always) func code(of document: Int) -> Int { Int(codes[document]) }
 
     func text(ofCode code: Int) -> Bytes? { code == 0 ? nil : texts?[code - 1] }
     subscript(document: Int) -> Bytes? { text(ofCode: code(of: document)) }
 
     /// Documents must come in ascending order. Only the first text of each counts.
     mutating func add(_ text: Bytes, to document: Int) {
-        assert(document >= codes.count - 1, "documents must ascend")
-        guard codes.count <= document else { return }
+        guard document != codes.lastDocument else { return }
         let texts = texts ?? StringIndex()
-        while codes.count < document { codes.append(0) }
-        codes.append(UInt32(texts.intern(text) + 1))
+        codes.append(UInt32(texts.intern(text) + 1), for: document)
         self.texts = texts
     }
 
+    /// Appends the texts of the documents to which `place` gives a new number.
+    fileprivate mutating func append(_ other: TextColumn, _ place: (Int) -> Int?) {
+        other.codes.forEach { document, code in
+            if let new = place(document), let text = other.text(ofCode: Int(code)) { add(text, to: new) }
+        }
+    }
+
     mutating func finish() {
-        codes.fit()
+        codes.finish()
         texts?.strings.fit()
     }
 }
@@ -124,26 +135,17 @@ struct Columns {
 
     /// Appends the values of some documents of another segment.
     mutating func append(_ documents: DocumentSet, of other: Columns) {
-        let start = facts.count
-        func forEach(_ body: (_ old: Int, _ new: Int) -> Void) {
-            var next = start
-            documents.forEach { body($0, exchange(&next, with: next + 1)) }
-        }
-        func copy(_ source: NumberColumn, to target: inout NumberColumn) {
-            if !source.isEmpty { forEach { old, new in source.forEachValue(of: old) { target.add($0, to: new) } } }
-        }
-        func copy(_ source: TextColumn, to target: inout TextColumn) {
-            if !source.isEmpty { forEach { old, new in if let text = source[old] { target.add(text, to: new) } } }
-        }
+        let (start, ranks) = (facts.count, DocumentSet.Ranks(documents))
+        func place(of document: Int) -> Int? { documents.contains(document) ? start + ranks[document] : nil }
         documents.forEach { facts.append(other.facts[$0]) }
         if !other.serials.isEmpty { documents.forEach { serials.append(other.serials[$0]) } }
-        copy(other.expiries, to: &expiries)
-        copy(other.scores, to: &scores)
-        copy(other.payloads, to: &payloads)
+        expiries.append(other.expiries, place)
+        scores.append(other.scores, place)
+        payloads.append(other.payloads, place)
         for field in numbers.indices {
-            copy(other.numbers[field], to: &numbers[field])
-            copy(other.longitudes[field], to: &longitudes[field])
-            copy(other.texts[field], to: &texts[field])
+            numbers[field].append(other.numbers[field], place)
+            longitudes[field].append(other.longitudes[field], place)
+            texts[field].append(other.texts[field], place)
         }
     }
 
