@@ -54,6 +54,8 @@ extension Executor {
     /// Nil in a simulation.
     public var featureHost: (any FeatureHost)? { host as? any FeatureHost }
 
+    public var queryMemory: QueryMemory? { core.memory.queries }
+
     public var typeDefaults: TypeDefaults { settings.typeDefaults }
 
     /// Whether a client's command may allocate a block. Evictions make room for it afterwards, if the policy allows them.

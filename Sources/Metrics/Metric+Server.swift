@@ -153,6 +153,10 @@ extension Metric {
         .exported(as: "apus_search_indexes")
         gauge("search_used_memory_indexes", "The bytes that they take on this node.") { $0.core.memory.indexBytes }
             .exported(as: "apus_search_index_bytes")
+        gauge("search_used_memory_queries", "The bytes of `query-memory-limit` that queries and cursors hold.") {
+            $0.core.memory.queries.usedBytes
+        }
+        .exported(as: "apus_query_bytes")
     }
 
     private static let instanceLabels = [

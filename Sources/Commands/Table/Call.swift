@@ -55,6 +55,8 @@ public protocol CallHost: AnyObject {
     func roomForMoved(_ key: Key) -> Int?
     /// The buffer that may contain the arguments. A huge string can take its block.
     var input: InputBuffer? { get }
+    /// Nil if queries have no limit.
+    var queryMemory: QueryMemory? { get }
     /// Writes a line to the log.
     func report(_ text: String)
     /// Replies with a long string, and may send it at once instead of copying it. The command must neither fail nor add
@@ -73,6 +75,7 @@ extension CallHost {
     public var payloadVersion: RDBVersion { .redis7 }
     public func roomForMoved(_ key: Key) -> Int? { nil }
     public var input: InputBuffer? { nil }
+    public var queryMemory: QueryMemory? { nil }
     public func report(_ text: String) {}
     public func reply(long string: Bytes, to reply: ReplyBuffer) { reply.bulk(string) }
     public var mayUseAnySlot: Bool { !isClusterEnabled }

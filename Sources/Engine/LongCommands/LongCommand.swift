@@ -34,6 +34,7 @@ public final class LongCommand: CallHost, LongWork, @unchecked Sendable {
     public let isClusterEnabled: Bool
     public let longestString: Int
     public let payloadVersion: RDBVersion
+    public let queryMemory: QueryMemory?
     public var mayWait: Bool { false }
     public var mayLeaveWorker: Bool { false }
 
@@ -44,6 +45,7 @@ public final class LongCommand: CallHost, LongWork, @unchecked Sendable {
         (command, database) = (original.command, original.database)
         (isClusterEnabled, longestString) = (original.isClusterEnabled, original.longestString)
         payloadVersion = original.host.payloadVersion
+        queryMemory = original.host.queryMemory
         let owned = OwnedArguments(copying: original.arguments)
         self.owned = owned
         var keys: [Key] = []

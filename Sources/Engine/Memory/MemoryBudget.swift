@@ -8,11 +8,15 @@
 // one slow subscriber would empty a cache, and evictions would feed on the invalidations that they cause.
 //
 // Keys that move here from another node displace nothing. They get only `roomForMoves`, and their buffers do not count.
+//
+// Queries have a budget of their own, and work on an index makes copies that will be free in a moment. Neither counts.
 
+public import ApusCommands
 internal import Synchronization
 
 /// Thread: any.
 public final class MemoryBudget: Sendable {
+    public let queries = QueryMemory()
     /// `Int.max` for no limit.
     private let limit = Atomic<Int>(.max)
     /// The memory of the process without keys, indexes, clients, and changes that wait for replicas or the append-only file.
@@ -23,6 +27,8 @@ public final class MemoryBudget: Sendable {
     /// The memory of indexes, and the part of it that belongs to present keys. The rest will be freed without evictions.
     private let indexes = Atomic<Int>(0)
     private let liveIndexes = Atomic<Int>(0)
+    /// The threads that work with copies of indexes.
+    private let indexJobCount = Atomic<Int>(0)
     /// The memory of the clients, as their workers have reported it.
     private let clients = Atomic<Int>(0)
     /// The query buffers with moving keys, and the buffers of the gateway's sessions. They are not a part of `clients`,
@@ -100,6 +106,18 @@ public final class MemoryBudget: Sendable {
         liveIndexes.add(liveByteCount, ordering: .relaxed)
     }
 
+    /// Runs work that copies parts of indexes, or keeps former parts alive.
+    public func withCopiesOfIndexes(_ body: () -> Void) {
+        indexJobCount.add(1, ordering: .relaxed)
+        body()
+        indexJobCount.subtract(1, ordering: .relaxed)
+    }
+
+    /// An upper bound for the memory of queries and of the copies of indexes, which are only known roughly.
+    private var temporaryBytes: Int {
+        3 * (queries.usedBytes + (indexJobCount.load(ordering: .relaxed) > 0 ? indexBytes : 0))
+    }
+
     public func clientsDidGrow(by byteCount: Int) { clients.add(byteCount, ordering: .relaxed) }
     public func moveBuffersDidGrow(by byteCount: Int) { moveBuffers.add(byteCount, ordering: .relaxed) }
 
@@ -107,7 +125,8 @@ public final class MemoryBudget: Sendable {
     /// that a large temporary reply is ignored.
     public func noteBase(_ measured: Int, isFirst: Bool = false) {
         // The pages of a filter count before they are allocated.
-        let measured = max(0, measured - indexes.load(ordering: .relaxed))
+        let all = max(0, measured - indexBytes)
+        let measured = min(all, max(base.load(ordering: .relaxed), all - temporaryBytes))
         let lasting = isFirst ? measured : min(measured, lastMeasured.load(ordering: .relaxed))
         lastMeasured.store(measured, ordering: .relaxed)
         if isFirst || abs(lasting - base.load(ordering: .relaxed)) > 1 << 20 { base.store(lasting, ordering: .relaxed) }

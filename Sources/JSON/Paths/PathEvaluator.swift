@@ -50,6 +50,9 @@ struct PathEvaluator {
     /// The depth of the recursion. Filters can begin at the root again, so the depth of the document does not bound it.
     private var depth = 0
 
+    /// A growing array has up to twice the room that it needs.
+    private static var nodeByteCount: Int { 2 * MemoryLayout<JSONNode>.stride }
+
     fileprivate init(root: JSONNode, work: Work) {
         self.root = root
         self.work = work
@@ -59,6 +62,7 @@ struct PathEvaluator {
         guard let start = try node(after: query, at: current) else { return [] }
         var matches = Matches()
         try apply(query.segments[...], to: start, &matches)
+        if depth > 0 { work.release(byteCount: matches.nodes.count * Self.nodeByteCount) }
         return matches.nodes
     }
 
@@ -86,8 +90,12 @@ struct PathEvaluator {
 
     private mutating func add(_ node: JSONNode, to matches: inout Matches) throws(JSONError) {
         guard matches.nodes.count + matches.locations.count < work.matchLimit else { throw .tooManyMatches }
-        guard let trail = matches.trail else { return matches.nodes.append(node) }
+        guard let trail = matches.trail else {
+            try work.hold(byteCount: Self.nodeByteCount)
+            return matches.nodes.append(node)
+        }
         try work.spend(trail.work)
+        try work.hold(byteCount: 64 + 24 * trail.work)
         matches.locations.append(trail)
     }
 

@@ -64,26 +64,31 @@ public final class TestNode {
         self.init(Self.table(adding: others), workers: workers, cluster: cluster, seed: seed)
     }
 
+    /// - Parameter features: those beyond arrays, vector sets and JSON.
+    public convenience init(features: [Feature], workers: Int = 1) {
+        self.init(Self.table(adding: [], features: features), workers: workers, cluster: false, seed: 4711)
+    }
+
     /// Making a table takes longer than most tests, so nodes with the same commands share one.
     private static let tables = Mutex<[[ObjectIdentifier]: CommandTable]>([:])
 
-    static func table(adding others: [Command] = []) -> CommandTable {
+    static func table(adding others: [Command] = [], features: [Feature] = []) -> CommandTable {
         tables.withLock { tables in
-            let key = others.map(ObjectIdentifier.init)
-            let table = tables[key] ?? makeTable(adding: others)
+            let key = (others + features.flatMap(\.commands)).map(ObjectIdentifier.init)
+            let table = tables[key] ?? makeTable(adding: others, features: features)
             tables[key] = table
             return table
         }
     }
 
-    private static func makeTable(adding others: [Command]) -> CommandTable {
+    private static func makeTable(adding others: [Command], features: [Feature]) -> CommandTable {
         CommandTable(
             families: [
                 StringCommands.all, BitmapCommands.all, ListCommands.all, SetCommands.all, SortedSetCommands.all,
                 HashCommands.all, GeoCommands.all, HyperLogLogCommands.all, StreamCommands.all, KeyCommands.all,
                 SortCommands.all, TransactionCommands.all, PubSubCommands.all, others,
             ],
-            features: [.arrays, .vectorSets, .json]
+            features: [.arrays, .vectorSets, .json] + features
         )
     }
 
@@ -114,6 +119,7 @@ public final class TestNode {
         change(&configuration)
         for executor in executors { executor.settings = ExecutionSettings(configuration, core.ticks) }
         core.memory.setLimit(configuration.maxMemory)
+        core.memory.queries.setLimit(configuration.queryMemoryLimit, maxMemory: configuration.maxMemory)
         executors[0].withPartitions(core.partitions.all) {
             for keyspace in executors[0].call.keyspaces { keyspace.apply(configuration) }
             executors[0].keyEvents.setKeyEvents(configuration.keyspaceEvents)

@@ -152,6 +152,7 @@ package final class Node: @unchecked Sendable {
     func applyMemoryLimit(_ configuration: Configuration, _ executor: Executor) {
         let ignoresLimit = configuration.replicaIgnoresMaxMemory && replication.primary != nil
         core.memory.setLimit(ignoresLimit ? 0 : configuration.maxMemory)
+        core.memory.queries.setLimit(configuration.queryMemoryLimit, maxMemory: configuration.maxMemory)
         executor.limitDidChange()
     }
 

@@ -9,6 +9,9 @@ struct Rows {
 
     var width: Int { times.isEmpty ? 1 : values.count / times.count }
 
+    /// With the unused room of the arrays, and the text of the reply.
+    var byteCount: Int { 40 * (times.count + values.count) }
+
     @inline(__always)
     mutating func append(_ sample: Sample) {
         times.append(sample.time)
@@ -44,9 +47,17 @@ struct Aggregator {
     private var closed: [Accumulator] = []
     private let before: Sample?
     private var emptyCount = 0
+    private var memory: RowMemory
 
     /// - Parameter before: the last number before `times`.
-    init(_ aggregation: Aggregation, in times: ClosedRange<Int>, after before: Sample?, rowLimit: Int = .max) {
+    init(
+        _ aggregation: Aggregation,
+        in times: ClosedRange<Int>,
+        after before: Sample?,
+        rowLimit: Int,
+        _ memory: RowMemory
+    ) {
+        self.memory = memory
         self.aggregation = aggregation
         self.times = times
         self.before = before
@@ -59,7 +70,7 @@ struct Aggregator {
         if sample.time > openLastTime { openBucket(of: sample.time) }
         if !closed.isEmpty, !sample.value.isNaN { writeClosed(next: sample) }
         open?.add(sample)
-        return rows.times.count < rowLimit && emptyCount <= Self.emptyLimit
+        return rows.times.count < rowLimit && emptyCount <= Self.emptyLimit && !memory.isExhausted
     }
 
     @inline(never)
@@ -70,15 +81,20 @@ struct Aggregator {
             closed.append(open)
             var gap = buckets.end(of: open.start)
             while aggregation.showsEmpty, gap < start, rows.times.count + closed.count < rowLimit,
-                emptyCount <= Self.emptyLimit
+                emptyCount <= Self.emptyLimit, memory.covers(byteCount)
             {
                 closed.append(Accumulator(start: gap, from: gap, after: last))
                 gap = buckets.end(of: gap)
                 emptyCount += 1
             }
         }
+        _ = memory.covers(byteCount)
         open = Accumulator(start: start, from: times.lowerBound, after: last)
         openLastTime = buckets.lastTime(of: start)
+    }
+
+    private var byteCount: Int {
+        rows.byteCount + closed.count * (2 * MemoryLayout<Accumulator>.stride + 40 * aggregation.functions.count)
     }
 
     @inline(never)
@@ -102,6 +118,7 @@ struct Aggregator {
     mutating func finish(next: Sample?) throws(CommandError) -> Rows {
         guard emptyCount <= Self.emptyLimit else { throw .text("ERR TSDB: EMPTY would add more than 1000000 buckets") }
         if let open { closed.append(open) }
+        guard !memory.isExhausted else { throw QueryMemory.refusal }
         writeClosed(next: next)
         return rows
     }

@@ -27,20 +27,23 @@ struct RangeQuery {
         return min(max(0, span) / (aggregation?.buckets.duration ?? 1), 1 << 20)
     }
 
-    /// - Parameter open: a further sample, which counts if it is the latest.
-    func rows(of series: Series, open: Sample?) throws(CommandError) -> Rows {
+    /// - Parameters:
+    ///   - open: a further sample, which counts if it is the latest.
+    ///   - reservation: grows by the memory of the rows and of their reply.
+    func rows(of series: Series, open: Sample?, _ reservation: QueryMemory.Reservation) throws(CommandError) -> Rows {
         guard let wanted = times, wanted.upperBound >= series.oldestTime else { return Rows() }
         let times = max(wanted.lowerBound, series.oldestTime)...wanted.upperBound
         var samples = series.samples
         if let open, open.time > samples.last?.time ?? -1 { samples.append(open) }
         guard let aggregation else {
-            var rows = Rows()
+            var (rows, memory) = (Rows(), RowMemory(reservation))
             @inline(__always)
             func add(_ sample: Sample) -> Bool {
                 if keeps(sample) { rows.append(sample) }
-                return rows.times.count < limit
+                return memory.covers(rows.byteCount) && rows.times.count < limit
             }
             if isReversed { samples.forEachReversed(in: times, add) } else { samples.forEach(in: times, add) }
+            guard !memory.isExhausted else { throw QueryMemory.refusal }
             return rows
         }
         let needsNeighbours = aggregation.functions.contains(.weightedAverage)
@@ -49,7 +52,8 @@ struct RangeQuery {
             aggregation,
             in: times,
             after: before?.time ?? 0 < series.oldestTime ? nil : before,
-            rowLimit: isReversed ? .max : limit
+            rowLimit: isReversed ? .max : limit,
+            RowMemory(reservation)
         )
         samples.forEach(in: times) { !keeps($0) || aggregator.add($0) }
         let rows = try aggregator.finish(next: needsNeighbours ? samples.number(after: times.upperBound) : nil)

@@ -62,7 +62,9 @@ enum SeriesCommands {
             try call.prepareToVisit(query.work(for: box.value))
             let open =
                 query.showsOpenBucket && box.value.source != nil ? try RuleLinks(of: key, box, call).openSample : nil
-            call.reply.rows(try query.rows(of: box.value, open: open))
+            let reservation = QueryMemory.Reservation(in: call.host.queryMemory)
+            call.reply.rows(try query.rows(of: box.value, open: open, reservation))
+            extendLifetime(reservation)
         }
     }
 

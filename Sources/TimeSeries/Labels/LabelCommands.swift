@@ -55,12 +55,13 @@ enum LabelCommands {
         var words = call.arguments.arrays
         let scatterRequest = try ScatterRequest.take(from: &words, call)
         let query = try LabelQuery(kind, call, end: words.count)
+        let memory = call.host.queryMemory
         if scatterRequest == nil, try ScatterGather.isNeeded(for: call, "A query by labels") {
             return ScatterGather.run(words, call) { scatterGather in
-                scatterGather.collect([]) { contents in
+                scatterGather.collect(AnswerLimit(memory).packed) { contents in
                     let isLong = contents.reduce(0) { $0 + $1.count } > 16 * Call.longVisit
                     send(to: scatterGather.deferredReply, isLong ? scatterGather.executor : nil) {
-                        query.write(try contents.flatMap(SeriesResult.all), to: $0)
+                        try merge(contents, of: query, to: $0, QueryMemory.Reservation(in: memory))
                     }
                 }
             }
@@ -70,17 +71,21 @@ enum LabelCommands {
         let matches = try matches(of: query, coverage, call)
         let write: @Sendable (ReplyBuffer) throws -> Void = { reply in
             var valueCount = 0
+            let reservation = QueryMemory.Reservation(in: memory)
+            defer { extendLifetime(reservation) }
             let results = try matches.map { match in
-                let result = try query.result(match.key, match.series, open: match.open)
+                let result = try query.result(match.key, match.series, open: match.open, reservation)
                 valueCount += result.rows.values.count
                 guard valueCount <= valueLimit else {
                     throw TextError("ERR TSDB: a query by labels takes at most \(valueLimit) values from a node")
                 }
                 return result
             }
-            guard scatterRequest != nil else { return query.write(results, to: reply) }
+            guard let scatterRequest else { return try query.write(results, to: reply, reservation) }
+            let content = results.map(\.packed).packed
+            try AnswerLimit(packed: scatterRequest.content).check(content.count)
             let openKeys = results.map(\.key).filter { coverage.openSlots.contains($0.withBytes { hashSlot(of: $0) }) }
-            coverage.answer(with: results.map(\.packed).packed, openKeys: openKeys, to: reply)
+            coverage.answer(with: content, openKeys: openKeys, to: reply)
         }
         let (executor, work) = (call.executor, matches.reduce(0) { $0 + 8 + query.range.work(for: $1.series) })
         let mayLeave = !executor.isInTransaction && !executor.isInScript && executor.featureHost != nil
@@ -89,6 +94,20 @@ enum LabelCommands {
         } else {
             try write(call.reply)
         }
+    }
+
+    /// Writes the reply of the answers of all shards.
+    private static func merge(
+        _ contents: [[UInt8]],
+        of query: LabelQuery,
+        to reply: ReplyBuffer,
+        _ reservation: QueryMemory.Reservation
+    ) throws {
+        try reservation.grow(by: 2 * contents.reduce(0) { $0 + $1.count })
+        let results = try contents.flatMap(SeriesResult.all)
+        try reservation.grow(by: results.reduce(0) { $0 + $1.rows.byteCount / 2 + query.byteCount(ofNamesIn: $1) })
+        try query.write(results, to: reply, reservation)
+        extendLifetime(reservation)
     }
 
     /// - Parameter executor: starts a thread for the work; nil to do it at once.

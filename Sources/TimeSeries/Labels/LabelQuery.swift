@@ -77,22 +77,32 @@ struct LabelQuery {
     }
 
     /// - Parameter open: the open bucket of the rule that writes the series, if the query asks for it.
-    func result(_ key: [UInt8], _ series: Series, open: Sample?) throws(CommandError) -> SeriesResult {
+    func result(_ key: [UInt8], _ series: Series, open: Sample?, _ reservation: QueryMemory.Reservation)
+        throws(CommandError) -> SeriesResult
+    {
         var rows = Rows()
         switch kind {
         case .keys: break
         case .lastSamples: if let sample = open ?? series.samples.last { rows.append(sample) }
-        case .ranges, .reversedRanges: rows = try range.rows(of: series, open: open)
+        case .ranges, .reversedRanges: rows = try range.rows(of: series, open: open, reservation)
         }
         let needsLabels = showsAllLabels || !selectedLabels.isEmpty || grouping != nil
-        return SeriesResult(key: key, labels: needsLabels ? series.labels : [], rows: rows)
+        let result = SeriesResult(key: key, labels: needsLabels ? series.labels : [], rows: rows)
+        try reservation.grow(by: byteCount(ofNamesIn: result))
+        return result
+    }
+
+    /// The memory of the key and the labels of a result, with that in the reply.
+    func byteCount(ofNamesIn result: SeriesResult) -> Int {
+        let selected = selectedLabels.reduce(0) { $0 + 16 + $1.count }
+        return result.labels.reduce(128 + 2 * result.key.count + selected) { $0 + 16 + $1.name.count + $1.value.count }
     }
 
     // MARK: Replying
 
-    func write(_ unsorted: [SeriesResult], to reply: ReplyBuffer) {
+    func write(_ unsorted: [SeriesResult], to reply: ReplyBuffer, _ reservation: QueryMemory.Reservation) throws {
         let results = unsorted.sorted { $0.key.lexicographicallyPrecedes($1.key) }
-        if let grouping { return write(results, by: grouping.label, grouping.function, to: reply) }
+        if let grouping { return try write(results, by: grouping.label, grouping.function, to: reply, reservation) }
         if kind == .keys {
             reply.set(results.count)
             return results.forEach { reply.bulk($0.key) }
@@ -114,16 +124,19 @@ struct LabelQuery {
         _ results: [SeriesResult],
         by name: [UInt8],
         _ function: AggregateFunction,
-        to reply: ReplyBuffer
-    ) {
+        to reply: ReplyBuffer,
+        _ reservation: QueryMemory.Reservation
+    ) throws {
         var groups: [[UInt8]: [SeriesResult]] = [:]
         for result in results {
             if let label = result.labels.first(where: { $0.name == name }) {
                 groups[label.value, default: []].append(result)
             }
         }
+        let sorted = groups.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        let reduced = try sorted.map { try reduce($0.value, by: function, reservation) }
         Self.begin(groups.count, reply)
-        for (value, members) in groups.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+        for ((value, members), rows) in zip(sorted, reduced) {
             let (reducer, keys) = (Array(function.name.utf8), members.map(\.key))
             var labels = [Label(name: name, value: value)]
             if reply.version == 2 {
@@ -134,17 +147,27 @@ struct LabelQuery {
             reply.labels(shown(labels))
             Self.writeList("reducers", [reducer], to: reply)
             Self.writeList("sources", keys, to: reply)
-            reply.rows(reduce(members, by: function))
+            reply.rows(rows)
         }
     }
 
-    private func reduce(_ members: [SeriesResult], by function: AggregateFunction) -> Rows {
-        var (accumulators, rows) = ([Int: Accumulator](), Rows())
+    private func reduce(
+        _ members: [SeriesResult],
+        by function: AggregateFunction,
+        _ reservation: QueryMemory.Reservation
+    ) throws -> Rows {
+        var (accumulators, rows, memory) = ([Int: Accumulator](), Rows(), RowMemory(reservation))
+        let before = reservation.byteCount
+        defer { reservation.shrink(by: reservation.byteCount - before) }
         for member in members {
             for (time, value) in zip(member.rows.times, member.rows.values) {
                 accumulators[time, default: Accumulator(start: time, from: time, after: nil)].add(
                     Sample(time: time, value: value)
                 )
+                // The table has free places, and is copied to be sorted.
+                guard memory.covers(3 * accumulators.count * MemoryLayout<Accumulator>.stride) else {
+                    throw QueryMemory.refusal
+                }
             }
         }
         for (time, accumulator) in accumulators.sorted(by: { range.isReversed ? $0.key > $1.key : $0.key < $1.key })
