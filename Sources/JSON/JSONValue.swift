@@ -53,6 +53,14 @@ package struct JSONPath: @unchecked Sendable {
     /// Whether it selects one value at most.
     package var isSingular: Bool { query.isSingular }
 
+    /// The member that contains all values on which its result depends. A filter may look at the whole document.
+    package var member: MemberPath {
+        let hasFilter = query.segments.contains {
+            $0.selectors.contains { if case .filter = $0 { true } else { false } }
+        }
+        return hasFilter ? [] : query.member
+    }
+
     /// Returns nil if the path needs too much work.
     package func values(in root: JSONValue) -> [JSONValue]? {
         var work = Work(documentBytes: query.isSingular ? 0 : root.node.usedBytes, longestString: .max)

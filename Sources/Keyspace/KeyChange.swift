@@ -37,6 +37,9 @@ public enum KeyChange {
     }
 }
 
+/// The names that lead from the root of a document to one of its values.
+public typealias MemberPath = [[UInt8]]
+
 /// The state that a feature derives from the keys of one partition, such as an index. Guarded by the partition's lock.
 public protocol KeyChangeObserver: AnyObject {
     /// Must not change the keyspace. A lookup may be a change, so read values with `storedEntry`.
@@ -54,6 +57,14 @@ extension Keyspace {
             change = .key(key, database: database, .deleted)
         }
         for observer in observers { observer.observe(change, in: self) }
+    }
+
+    /// Tells the observers that the change which `report` reports has left all other members of a document alone.
+    public func confineChange(to paths: @autoclosure () -> [MemberPath], _ report: () -> Void) {
+        guard !observers.isEmpty else { return report() }
+        changedPaths = paths()
+        report()
+        changedPaths = nil
     }
 
     func report(_ kind: KeyChange.Kind, of entry: Entry, slot: Int, in database: Int) {

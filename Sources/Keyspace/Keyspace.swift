@@ -55,6 +55,8 @@ public final class Keyspace {
     public var onChange: ((KeyChange) -> Void)?
     /// The features that have joined the stream (`Call.addObservers`).
     public var observers: [any KeyChangeObserver] = []
+    /// While a change of a document is reported: the members that contain all of it. Nil if it may be anywhere.
+    public internal(set) var changedPaths: [MemberPath]?
 
     /// How to treat an expired key that a lookup finds.
     public var lazyExpiry = LazyExpiry.remove

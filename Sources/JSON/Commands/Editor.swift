@@ -107,9 +107,12 @@ extension PathStep {
 
 extension Call {
     /// Lets `body` change the document of `key` in place, and reports a change.
+    ///
+    /// - Parameter members: contain all that `body` changes.
     func edit<Result>(
         _ box: Box<Document>,
         of key: Key,
+        within members: @autoclosure () -> [MemberPath],
         _ event: KeyEvent,
         _ body: (inout Editor, inout Document) throws(JSONError) -> Result
     ) throws(JSONError) -> Result {
@@ -120,7 +123,7 @@ extension Call {
                 outcome = .failure(error)
             }
         }
-        if editor.hasChanged { didChange(key, event) }
+        if editor.hasChanged { keyspace(of: key).confineChange(to: members()) { didChange(key, event) } }
         if editor.hasChanged, editor.work.dependsOnDialect { propagateWhole(box.value, of: key) }
         return try outcome.get()
     }
@@ -139,7 +142,8 @@ extension Call {
     ) throws(JSONError) -> [Result?] {
         let key = key(1)
         guard let box = try findDocument(key) else { throw .noKey }
-        return try edit(box, of: key, event) { (editor, document) throws(JSONError) in
+        return try edit(box, of: key, within: [path.query.member], event) {
+            (editor, document) throws(JSONError) in
             try editor.change(try editor.locations(of: path.query, in: document), in: &document, adding: growth, body)
         }
     }

@@ -22,7 +22,8 @@ extension JSONCommands {
                 guard condition != .ifPresent else { return call.reply.null() }
                 return try create(key, at: path, new.value, call, .json("json.set"))
             }
-            let isStored = try call.edit(box, of: key, .json("json.set")) { (editor, document) throws(JSONError) in
+            let isStored = try call.edit(box, of: key, within: [path.query.member], .json("json.set")) {
+                (editor, document) throws(JSONError) in
                 try editor.set(path.query, to: new, condition, in: &document)
             }
             if isStored { call.reply.ok() } else { call.reply.null() }
@@ -72,6 +73,7 @@ extension JSONCommands {
             let values = try call.values(stride(from: 3, to: call.arguments.count, by: 3))
             var (copies, changed, stepCount) = ([[UInt8]: Document](), [Int](), 0)
             var dependsOnDialect = false
+            var members: [[UInt8]: Set<MemberPath>] = [:]
             for (index, new) in zip(stride(from: 1, to: call.arguments.count, by: 3), values) {
                 let (name, path) = (call.arguments[index].array, try call.path(index + 1))
                 let stored = try call.findDocument(call.key(index))?.value
@@ -82,6 +84,7 @@ extension JSONCommands {
                 if try editor.set(path.query, to: new, in: &document, changedFrom: original) { changed.append(index) }
                 dependsOnDialect = dependsOnDialect || editor.work.dependsOnDialect
                 copies[name] = document
+                members[name, default: []].insert(path.query.member)
                 stepCount += editor.work.stepCount + path.text.count
                 try call.prepare(forSteps: stepCount)
             }
@@ -93,7 +96,10 @@ extension JSONCommands {
                     call.propagateWhole(document, of: key)
                 }
                 let box = try call.findDocument(key) ?? call.makeBox(key, document)
-                call.change(box, of: key, .json("json.mset")) { $0 = document }
+                // The first report covers the changes of all triplets with this key.
+                call.keyspace(of: key).confineChange(to: Array(members.removeValue(forKey: key.bytes.array) ?? [])) {
+                    call.change(box, of: key, .json("json.mset")) { $0 = document }
+                }
             }
             call.reply.ok()
         }
@@ -114,12 +120,26 @@ extension JSONCommands {
             guard let box = try call.findDocument(key) else {
                 return try create(key, at: path, patch.value, call, .json("json.merge"))
             }
-            let isStored = try call.edit(box, of: key, .json("json.merge")) { (editor, document) throws(JSONError) in
+            let isStored = try call.edit(
+                box,
+                of: key,
+                within: members(patch.value.node, at: path.query),
+                .json("json.merge")
+            ) {
+                (editor, document) throws(JSONError) in
                 try editor.merge(patch, at: path.query, in: &document)
             }
             if isStored { call.reply.ok() } else { call.reply.null() }
         }
     )
+
+    /// The members that a merge patch changes.
+    private static func members(_ patch: JSONNode, at query: PathQuery) -> [MemberPath] {
+        let member = query.member
+        guard query.isSingular, member.count == query.steps.count, patch.kind == .object, (1...64).contains(patch.count)
+        else { return [member] }
+        return patch.children.map { member + [$0.name] }
+    }
 
     static let delete = removing("json.del", "Removes the values at a path of a document, or the document.")
     static let forget = removing("json.forget", "Removes values like JSON.DEL.")
@@ -145,7 +165,8 @@ extension JSONCommands {
                     return call.reply.integer(1)
                 }
                 var removesKey = false
-                let count = try call.edit(box, of: key, .json("json.del")) { (editor, document) throws(JSONError) in
+                let count = try call.edit(box, of: key, within: [path.query.member], .json("json.del")) {
+                    (editor, document) throws(JSONError) in
                     let count = try editor.remove(path.query, in: &document)
                     // Redis removes a document with its last value.
                     removesKey = editor.work.choose(standard: false, redis: count > 0 && document.root.node.count == 0)
@@ -175,7 +196,8 @@ extension JSONCommands {
             try call.requireArguments(atMost: 3)
             let (key, path) = (call.key(1), try call.path(2))
             guard let box = try call.findDocument(key) else { throw .noKey }
-            let results = try call.edit(box, of: key, .json("json.clear")) { (editor, document) throws(JSONError) in
+            let results = try call.edit(box, of: key, within: [path.query.member], .json("json.clear")) {
+                (editor, document) throws(JSONError) in
                 try editor.change(try editor.outermost(of: path.query, in: document), in: &document, empty)
             }
             call.reply.integer(results.count { $0 != nil })

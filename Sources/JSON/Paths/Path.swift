@@ -1,5 +1,6 @@
 // The two kinds of path, as trees. The terms are those of RFC 9535.
 
+internal import ApusKeyspace
 internal import ApusProtocol
 
 struct Path {
@@ -34,6 +35,16 @@ struct PathQuery {
 
     var isSingular: Bool { segments.isEmpty }
     var isRoot: Bool { steps.isEmpty && isSingular }
+
+    /// The innermost member that contains all that the query selects, as far as its names tell.
+    var member: MemberPath {
+        var names = MemberPath()
+        for step in steps {
+            guard case .name(let name) = step else { break }
+            names.append(name)
+        }
+        return names
+    }
 
     init(isRelative: Bool = false) { self.isRelative = isRelative }
 

@@ -20,7 +20,10 @@ final class Catalog: Sendable {
 
     private struct State {
         var items: [[UInt8]: Item] = [:]
+        var indexes: [Index] = []
         var namesByAlias: [[UInt8]: [UInt8]] = [:]
+        /// The items that could be shared, but are not.
+        var local: [[UInt8]: Item] = [:]
         /// They outrank the definitions of files.
         var shared: SharedDefinitions = [:]
         var staged: Definitions = [:]
@@ -34,7 +37,7 @@ final class Catalog: Sendable {
     init() {}
 
     var definitions: Definitions { state.withLock { $0.items.mapValues(\.schema.definition) } }
-    var indexes: [Index] { state.withLock { $0.items.values.map(\.index) } }
+    var indexes: [Index] { state.withLock { $0.indexes } }
 
     /// - Parameter name: that of an index, or an alias.
     func item(named name: [UInt8]) -> Item? {
@@ -49,15 +52,20 @@ final class Catalog: Sendable {
         let aliases = definitions.values.flatMap { definition in definition.aliases.map { ($0, definition.name) } }
         state.withLock { state in
             state.items = items
+            state.indexes = items.values.map(\.index)
+            state.local = items.filter { state.shared[$0.key] == nil && $0.value.schema.isWithinLimits }
             state.namesByAlias = Dictionary(aliases) { $0.lexicographicallyPrecedes($1) ? $0 : $1 }
         }
         guard !(former.isEmpty && items.isEmpty) else { return }
         let indexes = indexes
         call.removeObservers(of: Indexer.self)
-        if !indexes.isEmpty { call.addObservers { _ in Indexer(indexes) } }
+        let table = PrefixTable(indexes.map { ($0.schema.definition.prefixes, $0) })
+        if !indexes.isEmpty { call.addObservers { _ in Indexer(indexes, table) } }
         scheduler.startScans(of: self, call.executor)
+        let retired = former.filter { items[$0.key]?.index !== $0.value.index }.map(\.value.index)
+        for index in retired { index.retire() }
         // Freeing a large index takes long.
-        if !former.isEmpty { scheduler.maintenance.run(on: call.executor) { extendLifetime(former) } }
+        if !retired.isEmpty { scheduler.maintenance.run(on: call.executor) { extendLifetime(retired) } }
     }
 
     private func item(for definition: Definition, replacing former: Item?, _ call: Call) throws -> Item {
@@ -182,7 +190,7 @@ extension Catalog: FeatureState {
         guard !indexes.isEmpty || !graphs.all.isEmpty, !executor.core.isLoadingKeys else { return }
         if !graphs.all.isEmpty { graphs.keep(where: Set(indexes.flatMap(\.graphIdentities)).contains) }
         scheduler.startScans(of: self, executor)
-        for index in indexes {
+        for index in indexes where !index.isSettled {
             index.noteTick()
             scheduler.maintain(index, graphs, executor.core)
         }
@@ -191,9 +199,7 @@ extension Catalog: FeatureState {
 
     /// Gives the cluster the definitions that came from a file, or from a time without a secret.
     private func shareLocalDefinitions(_ executor: Executor) {
-        let local = state.withLock { state in
-            state.items.filter { state.shared[$0.key] == nil && $0.value.schema.isWithinLimits }
-        }
+        let local = state.withLock { $0.local }
         guard !local.isEmpty, let host = executor.featureHost, host.sharesDefinitions,
             executor.core.conditions.current.slotMap?.isPrimary == true
         else { return }

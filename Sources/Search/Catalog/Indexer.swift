@@ -5,18 +5,24 @@ internal import ApusProtocol
 
 final class Indexer: KeyChangeObserver {
     private let indexes: [Index]
+    private let table: PrefixTable<Index>
 
-    init(_ indexes: [Index]) { self.indexes = indexes }
+    init(_ indexes: [Index], _ table: PrefixTable<Index>) {
+        self.indexes = indexes
+        self.table = table
+    }
 
     func observe(_ change: KeyChange, in keyspace: Keyspace) {
         switch change {
         case .key(let key, 0, let kind):
             switch kind {
             case .written, .loaded, .fieldsExpired(isEmpty: false):
-                let entry = keyspace.storedEntry(of: key, in: 0)
-                for index in indexes { index.update(key, to: entry, in: keyspace) }
+                table.forEach(covering: key.bytes) { index in
+                    if let paths = keyspace.changedPaths, index.isUnaffected(by: paths, in: key) { return }
+                    index.update(key, to: keyspace.storedEntry(of: key, in: 0), in: keyspace)
+                }
             case .deleted, .renamed, .expired, .evicted, .fieldsExpired(isEmpty: true):
-                for index in indexes { index.update(key, to: nil, in: keyspace) }
+                table.forEach(covering: key.bytes) { $0.update(key, to: nil, in: keyspace) }
             case .amended, .fieldExpired, .event, .fieldEvent: break
             }
         case .flushed(0), .swapped(0, _), .swapped(_, 0): for index in indexes { index.beginAgain() }

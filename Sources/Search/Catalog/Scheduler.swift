@@ -14,7 +14,9 @@ final class Scheduler: Sendable {
     private let isScanning = Atomic(false)
 
     func startScans(of catalog: Catalog, _ executor: Executor) {
-        guard !catalog.indexes.allSatisfy(\.isComplete), !isScanning.exchange(true, ordering: .relaxed) else { return }
+        guard catalog.indexes.contains(where: { !$0.isSettled && !$0.isComplete }),
+            !isScanning.exchange(true, ordering: .relaxed)
+        else { return }
         executor.core.post(.perform { self.scan(catalog, $0) }, to: executor.index)
     }
 
@@ -37,11 +39,9 @@ final class Scheduler: Sendable {
             core?.post(.performWithoutKeys { $0.report(text) }, to: 0)
         }
         for piece in pieces {
-            maintenance.add { [weak self, weak index, weak core] in
-                piece()
-                if let index, let core, !core.isLoadingKeys, core.catalog.indexes.contains(where: { $0 === index }) {
-                    self?.maintain(index, graphs, core)
-                }
+            maintenance.add { [weak self, weak index, weak core, memory = core.memory] in
+                memory.withCopiesOfIndexes(piece)
+                if let index, let core, !core.isLoadingKeys { self?.maintain(index, graphs, core) }
             }
         }
     }

@@ -12,11 +12,6 @@ internal import Glibc
 internal import Synchronization
 
 final class Index: @unchecked Sendable {
-    struct Figures {
-        var failureCount = 0
-        var lastFailure: (key: [UInt8], reason: String)?
-    }
-
     /// Its aliases and synonyms may be outdated.
     let schema: Schema
     /// Guards all that follows.
@@ -29,7 +24,7 @@ final class Index: @unchecked Sendable {
     private var restartCount = 0
     /// Nil when all keys are indexed.
     private var scan: Scan?
-    private var figures = Figures()
+    private var failures = IndexFailures()
     /// When the first indexed field of a hash expires. The keyspace may remove it a moment later.
     private var fieldExpiries: [[UInt8]: Int64] = [:]
     private var earliestFieldExpiry = Int64.max
@@ -37,6 +32,10 @@ final class Index: @unchecked Sendable {
     private var idleTickCount = 0
     /// The fields on whose graph a thread works.
     private var linkingFields: Set<Int> = []
+    /// Whether the catalog has dropped it. Its memory will be free in a moment.
+    private var isRetired = false
+    /// Whether ticks have nothing to do until the next change. It is written under the lock.
+    private let settled = Atomic(false)
 
     /// - Parameter scans: whether keys may exist already.
     init(_ schema: Schema, hasSlots: Bool, scans: Bool, _ memory: MemoryBudget) {
@@ -53,31 +52,51 @@ final class Index: @unchecked Sendable {
     /// Changes when the index forgets all documents.
     var generation: Int { lock.withLock { _ in restartCount } }
 
+    var isSettled: Bool { settled.load(ordering: .relaxed) }
+
+    /// Ends the queries that still run, because no changes reach the index any more.
+    func retire() {
+        lock.withLock { _ in
+            isRetired = true
+            restartCount += 1
+            reportMemory()
+        }
+    }
+
+    /// Each change of the contents ends here.
+    private func noteChange(reportsMemory: Bool = true) {
+        settled.store(false, ordering: .relaxed)
+        if reportsMemory { reportMemory() }
+    }
+
     private func reportMemory() {
-        let bytes = contents.usedBytes
+        var bytes = contents.usedBytes
+        if isRetired { bytes.live = 0 }
         memory.indexesDidGrow(by: bytes.all - reported.all, live: bytes.live - reported.live)
         reported = bytes
     }
 
     // MARK: Changes of keys
 
-    /// Reads a key of database 0 again, or removes it if `entry` is nil.
+    /// Whether the index has the document, and reads none of its changed members.
+    func isUnaffected(by paths: [MemberPath], in key: Key) -> Bool {
+        !schema.reads(anyOf: paths) && lock.withLock { _ in contents.contains(key.bytes) }
+    }
+
+    /// Reads a key of database 0 again, or removes it if `entry` is nil. The key must have one of the prefixes.
     func update(_ key: Key, to entry: Entry?, in keyspace: Keyspace) {
         // A scan that has not begun will find the key, and files are loaded faster without this work.
-        guard schema.covers(key.bytes), lock.withLock({ _ in scan?.hasBegun != false }) else { return }
+        guard lock.withLock({ _ in scan?.hasBegun != false }) else { return }
         let parsed = entry.flatMap { self.parsed($0, in: keyspace) }
-        lock.withLock { _ in store(parsed, key: key, expiry: entry?.expiry) }
+        lock.withLock { _ in store(parsed, key: key, expiry: entry?.expiry, at: keyspace.now) }
     }
 
     private func parsed(_ entry: Entry, in keyspace: Keyspace) -> ParsedDocument? {
         StoredDocument(entry, in: keyspace, isJSON: schema.definition.isJSON).map { ParsedDocument($0, schema) }
     }
 
-    private func store(_ parsed: ParsedDocument?, key: Key, expiry: Int64?) {
-        if let reason = parsed?.failure {
-            figures.failureCount += 1
-            figures.lastFailure = (key.bytes.array, reason)
-        }
+    private func store(_ parsed: ParsedDocument?, key: Key, expiry: Int64?, at time: Int64) {
+        failures.note(parsed?.failure, of: key.bytes, at: time)
         if parsed?.fieldExpiry != nil || !fieldExpiries.isEmpty {
             fieldExpiries[key.bytes.array] = parsed?.fieldExpiry
             earliestFieldExpiry = min(earliestFieldExpiry, parsed?.fieldExpiry ?? .max)
@@ -86,13 +105,14 @@ final class Index: @unchecked Sendable {
         contents.set(key.bytes, slot: key.slot, expiry: expiry, to: isValid ? parsed : nil)
         idleTickCount = 0
         writeCount += 1
-        if !isValid || writeCount % 16 == 0 { reportMemory() }
+        noteChange(reportsMemory: !isValid || writeCount % 16 == 0)
     }
 
     func removeSlot(_ slot: Int) {
         lock.withLock { _ in
             contents.removeSlot(slot)
-            reportMemory()
+            failures.forget { hashSlot(of: $0) == slot }
+            noteChange()
         }
     }
 
@@ -104,8 +124,9 @@ final class Index: @unchecked Sendable {
             scan = Scan()
             fieldExpiries = [:]
             linkingFields = []
+            failures.forget { _ in true }
             restartCount += 1
-            reportMemory()
+            noteChange()
         }
     }
 
@@ -139,7 +160,7 @@ final class Index: @unchecked Sendable {
                 portions: contents.portions,
                 vectors: contents.vectors,
                 occupiedSlots: contents.occupiedSlots,
-                figures: figures,
+                failures: failures,
                 progress: scan?.progress(call)
             )
         }
@@ -193,12 +214,13 @@ final class Index: @unchecked Sendable {
         lock.withLock { _ in
             let (contents, isIdle) = (contents, idleTickCount >= Self.idleTickCount)
             var work: [@Sendable () -> Void] = []
+            guard !isRetired else { return work }
             if let portions = contents.beginMerge(isIdle: isIdle) {
                 work.append { [self] in
                     let merged = Portion(Segment(merging: portions, schema))
                     lock.withLock { _ in
                         contents.endMerge(with: merged)
-                        reportMemory()
+                        noteChange()
                     }
                 }
             }
@@ -212,11 +234,12 @@ final class Index: @unchecked Sendable {
                     let progress = link()
                     lock.withLock { _ in
                         contents.adopt(progress, field: field)
-                        reportMemory()
+                        noteChange()
                         if contents === self.contents { linkingFields.remove(field) }
                     }
                 }
             }
+            settled.store(isIdle && work.isEmpty && scan == nil, ordering: .relaxed)
             return work
         }
     }

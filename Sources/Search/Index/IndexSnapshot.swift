@@ -9,7 +9,7 @@ struct IndexSnapshot {
     private(set) var portions: [Portion]
     let vectors: [Int: VectorStore]
     let occupiedSlots: SlotSet
-    let figures: Index.Figures
+    let failures: IndexFailures
     /// The share of the keys that the scan has visited; nil after its end.
     let progress: Double?
     /// Whether `restrict` has hidden a document.
@@ -20,14 +20,14 @@ struct IndexSnapshot {
         portions: [Portion],
         vectors: [Int: VectorStore],
         occupiedSlots: SlotSet,
-        figures: Index.Figures,
+        failures: IndexFailures,
         progress: Double?
     ) {
         self.schema = schema
         self.portions = portions
         self.vectors = vectors
         self.occupiedSlots = occupiedSlots
-        self.figures = figures
+        self.failures = failures
         self.progress = progress
     }
 

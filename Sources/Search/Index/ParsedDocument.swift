@@ -31,7 +31,7 @@ struct ParsedDocument {
     /// Whether the index's FILTER keeps the document.
     private(set) var isWanted = true
     /// Why the document cannot be indexed.
-    private(set) var failure: String?
+    private(set) var failure: IndexFailure?
 
     init(_ document: StoredDocument, _ schema: Schema) {
         language = schema.definition.language
@@ -43,10 +43,11 @@ struct ParsedDocument {
         }
         items.reserveCapacity(schema.fields.count)
         for number in schema.fields.indices where !addField(number, of: document, schema) {
-            let field = schema.fields[number]
-            failure = failure ?? "Invalid value for the \(field.typeName) field `\(field.name.shown)`"
+            failure = failure ?? IndexFailure(field: number, of: document, schema)
         }
-        if byteCount > Self.byteLimit { failure = "The text and tags have more than \(Self.byteLimit) bytes" }
+        if byteCount > Self.byteLimit {
+            failure = IndexFailure("The text and tags have more than \(Self.byteLimit) bytes")
+        }
         if let property = schema.languageProperty, case .text(let name) = value(property, of: document) {
             language = Language(name: name) ?? language
         }
@@ -61,7 +62,7 @@ struct ParsedDocument {
     private mutating func value(_ property: Property, of document: StoredDocument) -> Value {
         note(document.field(property)?.expiry)
         do { return try document.value(property) } catch {
-            failure = "A path of the definition needs too much work, or has a pattern that is too large"
+            failure = IndexFailure("A path of the definition needs too much work, or has a pattern that is too large")
             return .missing
         }
     }

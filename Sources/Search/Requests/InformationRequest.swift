@@ -16,6 +16,8 @@ struct InformationRequest: IndexRequest {
         /// Null after the end of the scan.
         case progress
         case lastFailure, lastFailedKey
+        /// A list of the time, the key, the field and the reason for each.
+        case openFailures
     }
 
     private let schema: Schema
@@ -28,12 +30,16 @@ struct InformationRequest: IndexRequest {
 
     func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) -> ShardResult {
         let (segments, stores) = (snapshot.portions.map(\.segment), snapshot.vectors.values)
-        let failure = snapshot.figures.lastFailure.flatMap {
-            context.scope.allows.map($0.key.withBytes) ?? true ? $0 : nil
+        func isReadable(_ key: [UInt8]) -> Bool { context.scope.allows.map(key.withBytes) ?? true }
+        let failure = snapshot.failures.last.flatMap { isReadable($0.key) ? $0 : nil }
+        let open = snapshot.failures.open.filter { isReadable($0.key) }.map { key, time, failure in
+            Value.list([
+                .number(Double(time)), .text(key), failure.field.map(Value.text) ?? .null, .text(Array(failure.reason)),
+            ])
         }
         let values = Figure.allCases.map { figure -> Value in
             switch figure {
-            case .failures: Value(snapshot.figures.failureCount)
+            case .failures: Value(snapshot.failures.count)
             case .terms: Value(segments.reduce(0) { $0 + $1.terms.count })
             case .postingBytes: Value(segments.reduce(0) { $0 + $1.postingByteCount })
             case .segmentBytes: Value(segments.reduce(0) { $0 + $1.usedBytes })
@@ -47,8 +53,9 @@ struct InformationRequest: IndexRequest {
             case .columnBytes: Value(segments.reduce(0) { $0 + $1.columns.usedBytes })
             case .words: Value(snapshot.portions.reduce(0) { $0 + $1.totalLength })
             case .progress: snapshot.progress.map(Value.number) ?? .null
-            case .lastFailure: failure.map { .text(Array($0.reason)) } ?? .null
+            case .lastFailure: failure.map { .text(Array($0.summary)) } ?? .null
             case .lastFailedKey: failure.map { .text($0.key) } ?? .null
+            case .openFailures: .list(open)
             }
         }
         var part = ShardResult()
@@ -96,9 +103,21 @@ struct InformationRequest: IndexRequest {
             ("percent_indexed", .double(progress.reduce(0) { $0 + ($1 ?? 1) } / Double(max(1, rows.count)))),
             ("unlinked_vectors", .integer(sum(.unlinkedVectors))),
             ("Index Errors", .map(errors)),
+            ("failed_documents", Self.failures(in: rows)),
         ]
         if let words = definition.stopWords { facts.append(("stopwords_list", .list(words.map(Fact.bulk)))) }
         Fact.map(facts).write(to: reply)
+    }
+
+    /// The latest failures of all shards, the newest first.
+    private static func failures(in rows: [Row]) -> Fact {
+        let all = rows.flatMap { $0[Figure.openFailures.rawValue].elements.reversed() }.filter { !$0.isAbsent }
+        let latest = all.sorted { $0[0].integer > $1[0].integer }.prefix(IndexFailures.listLength)
+        return .list(
+            latest.map { failure in
+                .map(zip(["key", "field", "reason"], 1...).map { ($0, .bulk(failure[$1].string ?? [])) })
+            }
+        )
     }
 
     private static func facts(of definition: Definition) -> [(String, Fact)] {

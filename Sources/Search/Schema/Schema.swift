@@ -1,5 +1,7 @@
 // A definition that was checked, with what indexing and queries derive from it.
 
+internal import ApusJSON
+internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScatterGather
 
@@ -28,6 +30,8 @@ final class Schema: Sendable {
     let masks: [FieldMask]
     /// The fields that are indexed with stems.
     let stemmedFields: FieldMask
+    /// The members of a JSON document that the index reads.
+    private let members: [MemberPath]
     private let stopWords: Set<[UInt8]>
     private let longestStopWord: Int
     private let numbersByName: [[UInt8]: Int]
@@ -71,6 +75,8 @@ final class Schema: Sendable {
             }
             return (condition, properties)
         }
+        let others = [languageProperty, scoreProperty, payloadProperty].compactMap { $0 } + (filter?.properties ?? [])
+        members = (properties + others).compactMap { $0.path?.member }
     }
 
     private static func check(_ definition: Definition) throws {
@@ -91,6 +97,11 @@ final class Schema: Sendable {
     func number(ofField name: [UInt8]) -> Int? { numbersByName[name] }
 
     func covers(_ key: Bytes) -> Bool { definition.prefixes.contains { $0.withBytes(key.starts(with:)) } }
+
+    /// Whether a change within these members of a JSON document may change what the index has.
+    func reads(anyOf changed: [MemberPath]) -> Bool {
+        changed.contains { path in members.contains { zip($0, path).allSatisfy(==) } }
+    }
 
     func isStopWord(_ word: ArraySlice<UInt8>) -> Bool {
         word.count <= longestStopWord && stopWords.contains(Array(word))
