@@ -1,5 +1,6 @@
-// Counts the work of a query, so that it neither delays other clients nor runs without end.
+// Counts the work and the memory of a query, so that it neither delays other clients, runs without end, nor costs keys.
 
+internal import ApusCommands
 internal import ApusScatterGather
 internal import ApusSystem
 
@@ -14,9 +15,19 @@ final class Budget {
     /// Whether no client waits for the result any more.
     private let isAbandoned: () -> Bool
     private var stepsLeft = Budget.quickStepCount
+    /// Nil for no limit.
+    let memory: QueryMemory?
+    private let reservation: QueryMemory.Reservation
 
     /// - Parameter isQuick: whether the work ends with `takesLong` after a millisecond.
-    init(isQuick: Bool, deadline: Int64 = .max, isAbandoned: @escaping () -> Bool = { false }) {
+    init(
+        isQuick: Bool,
+        deadline: Int64 = .max,
+        memory: QueryMemory? = nil,
+        isAbandoned: @escaping () -> Bool = { false }
+    ) {
+        self.memory = memory
+        reservation = QueryMemory.Reservation(in: memory)
         self.isQuick = isQuick
         self.deadline = deadline
         self.isAbandoned = isAbandoned
@@ -30,6 +41,14 @@ final class Budget {
         stepsLeft &-= stepCount
         if stepsLeft < 0 { try renew() }
     }
+
+    var heldByteCount: Int { reservation.byteCount }
+
+    /// Announces memory that the query keeps until `release`, or until its end.
+    @inline(__always)
+    func hold(_ byteCount: Int) throws { try reservation.grow(by: byteCount) }
+
+    func release(_ byteCount: Int) { reservation.shrink(by: byteCount) }
 
     @inline(never)
     private func renew() throws {

@@ -17,6 +17,7 @@ struct DocumentSet {
     var emptied: DocumentSet { DocumentSet(capacity: 64 * words.count) }
     /// The steps of an operation on the whole set.
     var work: Int { 8 + words.count / 2 }
+    var byteCount: Int { 32 + 8 * words.count }
     var isEmpty: Bool { words.allSatisfy { $0 == 0 } }
     var count: Int { Kernels.chosen.onesCount(in: words) }
 

@@ -1,5 +1,6 @@
 // The errors of search. Those that libraries look for have the texts of Redis.
 
+internal import ApusCommands
 internal import ApusProtocol
 internal import ApusScatterGather
 
@@ -16,6 +17,7 @@ extension TextError {
     static func unknownArgument(_ word: [UInt8]) -> Self { Self("Unknown argument `\(word.shown)`") }
 
     static let unknownIndex = Self("Unknown Index name")
+    static let unknownCursor = Self("Cursor not found")
     /// No reply: the work starts again on a thread of its own.
     static let takesLong = Self("ERR The query takes long")
     static let malformedIndex = Self("ERR The data of an index are malformed")
@@ -29,7 +31,8 @@ extension TextError {
 extension Result where Failure == SearchError {
     init(of body: () throws -> Success) {
         do { self = .success(try body()) } catch {
-            self = .failure(error as? SearchError ?? SearchError("ERR \(error)"))
+            let text = (error as? CommandError)?.message.map { "\($0)" }
+            self = .failure(error as? SearchError ?? SearchError(text ?? "ERR \(error)"))
         }
     }
 }

@@ -3,7 +3,7 @@
 struct TopN<Element> {
     private let limit: Int
     private let precedes: (Element, Element) -> Bool
-    private var elements: [Element] = []
+    private(set) var elements: [Element] = []
     /// Only an element that precedes this one can be among the first.
     private(set) var bound: Element?
 
@@ -15,8 +15,12 @@ struct TopN<Element> {
     /// The number of stored elements, which is at most twice the limit.
     var count: Int { elements.count }
 
-    mutating func offer(_ element: Element) {
-        guard limit > 0, bound.map({ precedes(element, $0) }) ?? true else { return }
+    func accepts(_ element: Element) -> Bool { limit > 0 && bound.map { precedes(element, $0) } ?? true }
+
+    mutating func offer(_ element: Element) { if accepts(element) { add(element) } }
+
+    /// Adds an element that it `accepts`.
+    mutating func add(_ element: Element) {
         elements.append(element)
         guard elements.count / 2 >= limit else { return }
         cut()

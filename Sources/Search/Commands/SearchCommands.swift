@@ -64,7 +64,10 @@ enum SearchCommands {
     static func submit(_ type: any IndexRequest.Type, _ call: Call) throws {
         var words = call.arguments.arrays
         let scatterRequest = try ScatterRequest.take(from: &words, call)
-        let submission = Submission(type: type, words: words, user: call.userName)
+        try run(Submission(type: type, words: words, user: call.userName), scatterRequest, call)
+    }
+
+    private static func run(_ submission: Submission, _ scatterRequest: ScatterRequest?, _ call: Call) throws {
         if scatterRequest == nil, try ScatterGather.isNeeded(forSearch: call) {
             return ScatterGather.run(submission, call)
         }
@@ -131,10 +134,11 @@ enum SearchCommands {
         "Reads the next rows of an aggregation, or ends it.",
         arity: .atLeast(4),
         flags: .readonly,
+        traits: .queriesAllShards,
         group: .search,
         since: "1.1.0",
         complexity: "O(N) where N is the number of returned rows",
-        scope: .nothing,
+        scope: .everything,
         syntax: "action(READ | DEL) <index> <cursor> [COUNT <count>]",
         Command.reportingErrors { call in
             var words = OptionReader(call, from: 1)
@@ -144,14 +148,23 @@ enum SearchCommands {
             let id = try words.integer(for: "the cursor", in: 0...Int.max)
             let count = reads && words.take("COUNT") ? try words.integer(for: "COUNT", in: 1...Int(Int32.max)) : nil
             guard words.isAtEnd else { throw words.unknownArgument }
-            guard var cursor = call.catalog.cursors.take(id, of: call.userName) else {
-                throw SearchError(reads ? "Cursor not found" : "Cursor does not exist")
-            }
-            guard reads else { return call.reply.ok() }
-            cursor.count = count ?? cursor.count
-            try call.catalog.cursors.write(cursor, id: id, to: call.reply)
+            if reads { return try read(cursor: id, count: count, call) }
+            guard call.catalog.cursors.remove(id, of: call.userName) else { throw SearchError("Cursor does not exist") }
+            call.reply.ok()
         }
     )
+
+    private static func read(cursor id: Int, count: Int?, _ call: Call) throws {
+        let cursors = call.catalog.cursors
+        guard let (page, content) = cursors.nextPage(of: id, for: call.userName, count: count) else {
+            throw SearchError.unknownCursor
+        }
+        switch content {
+        case .rows(let table): table.write(to: call.reply, cursor: try cursors.finish(page))
+        case .query(let words, let page):
+            try run(Submission(type: AggregateRequest.self, words: words, user: call.userName, page: page), nil, call)
+        }
+    }
 
     private static let explain = explaining("ft.explain", "Returns the parsed form of a query as one text.") {
         lines,

@@ -42,6 +42,7 @@ final class Clause {
         budget = setting.budget
         estimate = segment.count
         try budget.spend(100)
+        try budget.hold(128)
         switch condition {
         case .nothing: estimate = 0
         case .terms(let wanted):
@@ -69,11 +70,14 @@ final class Clause {
     }
 
     private func find(_ wanted: Terms, limit: Int) throws {
-        func add(_ term: Int, _ fields: FieldMask) {
+        func add(_ term: Int, _ fields: FieldMask) throws {
+            try budget.hold(2 * MemoryLayout<Occurrences>.stride)
             terms.append(Occurrences(term: term, cursor: .init(segment.postings(of: term), in: fields)))
         }
         try budget.spend(60 * (wanted.exact.count + wanted.patterns.count))
-        for (text, fields) in wanted.exact { if let term = text.withBytes(segment.find(term:)) { add(term, fields) } }
+        for (text, fields) in wanted.exact {
+            if let term = text.withBytes(segment.find(term:)) { try add(term, fields) }
+        }
         var scratch: [Int] = []
         for (pattern, fields) in wanted.patterns {
             let start = terms.count
@@ -86,7 +90,7 @@ final class Clause {
                     )
                 }
                 try budget.spend(40)
-                add(term, fields)
+                try add(term, fields)
             }
         }
     }
@@ -130,7 +134,10 @@ final class Clause {
                 count = min(count, part.estimate)
             }
             if let proximity { rest = try keep(rest, within: proximity) }
-            if keepsMatches { matches = rest }
+            if keepsMatches {
+                try budget.hold(rest.byteCount)
+                matches = rest
+            }
             return rest
         case .any:
             var found = candidates.emptied

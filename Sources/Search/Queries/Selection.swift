@@ -110,6 +110,7 @@ struct Selection {
     {
         let found = try VectorSearch(vectorClause, among: candidates, in: snapshot, context).run()
         try context.budget.spend(20 * found.count)
+        try context.budget.hold(64 * found.count)
         distances.append(Dictionary(found.lazy.map { ($0.address, $0.distance) }) { $1 })
         return found.reduce(into: Array(repeating: [], count: candidates.count)) {
             $0[$1.address.portion].append($1.address.document)
@@ -134,6 +135,7 @@ struct Selection {
     func best(_ limit: Int, by order: Subquery.Order, _ budget: Budget) throws -> [Hit] {
         guard limit > 0, count > 0 else { return [] }
         try budget.spend(3 * count + 60 * min(count, limit))
+        try budget.hold(64 * min(count, limit))
         var topDocs = TopDocs(limit: limit)
         for place in matches.indices {
             let segment = snapshot.portions[place].segment

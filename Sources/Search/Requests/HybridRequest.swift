@@ -54,8 +54,8 @@ struct HybridRequest: IndexRequest {
         let subqueries = [try textSubquery(text, options, schema), try vectorSubquery(similarity, options, schema)]
         var plan = try pipeline(steps, options, schema)
         fusion.normalizesText = options.scorer == .normalizedBM25
-        plan.sources[Fusion.Column.textScore] = .score
-        plan.sources[Fusion.Column.vectorScore] = .distance(vectorClause: subqueries[1].query.vectorClauses.count - 1)
+        plan.sources.add(.score, for: Fusion.Column.textScore)
+        plan.sources.add(.distance(vectorClause: subqueries[1].query.vectorClauses.count - 1), for: Fusion.Column.vectorScore)
         plan.subqueries = subqueries
         plan.merge = .fusion(fusion)
         self.plan = plan
@@ -181,7 +181,7 @@ struct HybridRequest: IndexRequest {
 
     func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let (rows, total) = try plan?.combine(parts, budget) else { return }
-        let table = try ResultTable(rows, columns: columns, total: total, budget)
+        let table = try ResultTable(rows[...], columns: columns, total: total, budget)
         reply.map(4)
         reply.simple("total_results")
         reply.integer(total)

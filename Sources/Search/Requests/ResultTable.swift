@@ -7,22 +7,24 @@ struct ResultTable {
     let columns: [(name: [UInt8], column: Int)]
     let total: Int
 
-    /// Announces the work of writing the rows.
-    init(_ rows: [Row], columns: [(name: [UInt8], column: Int)], total: Int, _ budget: Budget) throws {
-        self.rows = rows[...]
+    /// Announces the work and the memory of writing the rows, too.
+    init(_ rows: ArraySlice<Row>, columns: [(name: [UInt8], column: Int)], total: Int, _ budget: Budget) throws {
+        self.init(rows: rows, columns: columns, total: total)
+        try announce(to: budget)
+    }
+
+    init(rows: ArraySlice<Row>, columns: [(name: [UInt8], column: Int)], total: Int) {
+        self.rows = rows
         self.columns = columns
         self.total = total
-        try budget.spend(byteCount / 8)
     }
 
     var byteCount: Int { rows.reduce(0) { $0 + $1.byteCount } }
 
-    /// Removes the first rows, and returns them.
-    mutating func take(_ count: Int) -> ResultTable {
-        var first = self
-        first.rows = rows.prefix(count)
-        rows = rows.dropFirst(count)
-        return first
+    func announce(to budget: Budget) throws {
+        let (byteCount, nameByteCount) = (byteCount, columns.reduce(0) { $0 + $1.name.count })
+        try budget.spend(byteCount / 8)
+        try budget.hold(byteCount + rows.count * nameByteCount)
     }
 
     /// Writes the names and values of a row. A column replaces a field of the document that has its name.
@@ -70,6 +72,13 @@ struct ResultTable {
             reply.label("extra_attributes")
             writeValues(of: row, to: reply)
         }
+    }
+
+    /// Writes a page of a cursor, and the number with which the client gets more.
+    func write(to reply: ReplyBuffer, cursor: Int) {
+        reply.array(2)
+        write(to: reply)
+        reply.integer(cursor)
     }
 }
 

@@ -46,13 +46,13 @@ struct SearchRequest: IndexRequest {
             QueryPlan(), Subquery(query: query, options: options.query, keys: options.keys, payload: options.payload)
         )
         for vectorClause in query.vectorClauses.indices {
-            plan.sources[Column.firstDistance + vectorClause] = .distance(vectorClause: vectorClause)
+            plan.sources.add(.distance(vectorClause: vectorClause), for: Column.firstDistance + vectorClause)
         }
         if let (vectorClause, count) = query.nearest {
             plan.merge = .nearest(count: count, column: Column.firstDistance + vectorClause)
         }
         try addOrder(&plan, &subquery, schema)
-        if options.showsPayloads { plan.sources[Column.payload] = .payload }
+        if options.showsPayloads { plan.sources.add(.payload, for: Column.payload) }
         if options.hasContent, options.count > 0 { try addContent(&plan, query, schema) }
         plan.subqueries = [subquery]
         self.plan = plan
@@ -136,14 +136,14 @@ struct SearchRequest: IndexRequest {
             }
             let source =
                 try vectorClause.map(Source.distance) ?? schema.source(of: name, dialect: 1, prefersIndex: true)
-            plan.sources[Column.order] = source
+            plan.sources.add(source, for: Column.order)
             key = .init(column: Column.order, isAscending: isAscending)
             order = source.order(isAscending: isAscending)
         } else if let (vectorClause, _) = query.nearest, !query.root.hasWords {
             key = .init(column: Column.firstDistance + vectorClause, isAscending: true)
         }
         subquery.needsScores = options.count > 0 && (options.showsScores || scoresDiffer && key.column == Column.score)
-        if subquery.needsScores { plan.sources[Column.score] = .score }
+        if subquery.needsScores { plan.sources.add(.score, for: Column.score) }
         if query.nearest == nil, let order = options.count == 0 ? .score : order { subquery.cut = (order, limit) }
         plan.steps = [.sort([key], limit: limit), .limit(offset: options.offset, count: options.count)]
     }
@@ -159,7 +159,11 @@ struct SearchRequest: IndexRequest {
             let column = Column.firstDistance + query.vectorClauses.count + columns.count
             columns.append((name, column))
             let source = try source(ofReturned: property, schema)
-            if source.isStored { plan.lateSources[column] = source } else { plan.sources[column] = source }
+            if source.isStored {
+                plan.lateSources.add(source, for: column)
+            } else {
+                plan.sources.add(source, for: column)
+            }
             plan.highlightedColumns[column] = property
         }
         if options.returned == nil { plan.loadsAll = .afterSteps }
@@ -176,7 +180,7 @@ struct SearchRequest: IndexRequest {
 
     func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let (rows, total) = try plan?.combine(parts, budget) else { return }
-        let table = try ResultTable(rows, columns: columns, total: total, budget)
+        let table = try ResultTable(rows[...], columns: columns, total: total, budget)
         let greatest = parts.map(\.greatestScore).max() ?? 0
         let extras = [options.showsScores, options.showsPayloads, options.showsSortKeys, options.hasContent]
         table.write(to: reply, width: 1 + extras.count { $0 }) { row in
@@ -204,6 +208,7 @@ struct SearchRequest: IndexRequest {
         switch value {
         case .number(let number): .text([UInt8(ascii: "#")] + withDoubleText(number, \.array))
         case .text(let text): .text([UInt8(ascii: "$")] + text)
+        case .literal, .matches: sortKey(value.plain)
         case .missing, .null, .list: .null
         }
     }

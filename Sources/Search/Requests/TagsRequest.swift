@@ -25,7 +25,9 @@ struct TagsRequest: IndexRequest {
                 try context.budget.spend(isUsed ? 100 : 100 + list.count)
                 if !isUsed { list.forEach(among: portion.documents, estimate: portion.count) { _ in isUsed = true } }
                 let tag = Array(portion.segment.terms[term].array.dropFirst(prefix.count))
-                if isUsed, tags.insert(tag).inserted { try memory.takeRow(byteCount: tag.count) }
+                if isUsed, tags.insert(tag).inserted {
+                    try memory.takeRow(byteCount: 160 + 2 * tag.count, context.budget)
+                }
             }
         }
         part.lists = [tags.map { Row(key: $0, values: []) }]

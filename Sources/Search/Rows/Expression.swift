@@ -43,7 +43,15 @@ indirect enum Expression: Sendable {
             if operation.level < 2, first.isTrue == (operation == .or) { return Value(first.isTrue) }
             return try operation.apply(first, try right.evaluate(row, budget))
         case .call(let function, let operands):
-            let values = try operands.map { try $0.evaluate(row, budget) }
+            let before = budget.heldByteCount
+            defer { budget.release(budget.heldByteCount - before) }
+            let values = try operands.map { operand in
+                let value = try operand.evaluate(row, budget)
+                if case .call = operand { try budget.hold(value.byteCount) }
+                return value
+            }
+            // Each part of a split text is a value of its own.
+            if function == .split { try budget.hold(values[0].byteCount > 64 << 10 ? 32 * values[0].byteCount : 0) }
             try budget.spend(values.reduce(40) { $0 + $1.byteCount })
             return try function.apply(values)
         }
@@ -73,7 +81,7 @@ extension Expression.Operator {
         guard !left.isAbsent, !right.isAbsent else {
             return left.isAbsent == right.isAbsent ? self == .equal : self == .unequal
         }
-        var (left, right) = (left, right)
+        var (left, right) = (left.plain, right.plain)
         if case .number = left, let number = right.number { right = .number(number) }
         if case .number = right, let number = left.number { left = .number(number) }
         let order = left.order(right)

@@ -19,7 +19,8 @@ struct Groups {
 
     /// A row belongs to a group for each element of a list.
     mutating func add(_ row: Row, _ budget: Budget) throws {
-        var combinations: [[Value]] = [[]]
+        var (combinations, byteCount): ([[Value]], Int) = ([[]], 0)
+        defer { budget.release(byteCount) }
         for column in grouping.columns {
             guard case .list = row[column] else {
                 for index in combinations.indices { combinations[index].append(row[column]) }
@@ -27,13 +28,16 @@ struct Groups {
             }
             let elements = row[column].elements.isEmpty ? [.null] : row[column].elements
             guard combinations.count * elements.count <= QueryPlan.rowLimit else { throw StepMemory.tooManyRows }
+            let added = combinations.count * elements.count * (48 + 16 * grouping.columns.count)
+            try budget.hold(added)
+            byteCount += added
             combinations = combinations.flatMap { values in elements.map { values + [$0] } }
         }
         try budget.spend(combinations.count * (80 + 30 * grouping.reducers.count))
         for values in combinations {
-            let place = try place(of: values)
+            let place = try place(of: values, budget)
             for (index, reducer) in grouping.reducers.enumerated() {
-                try memory.take(byteCount: reducer.add(row, to: &groups[place].states[index]))
+                try memory.take(byteCount: reducer.add(row, to: &groups[place].states[index]), budget)
             }
         }
     }
@@ -41,18 +45,21 @@ struct Groups {
     /// Adds one of `packedRows`.
     mutating func merge(_ row: Row, _ budget: Budget) throws {
         try budget.spend(row.byteCount / 2)
-        let (width, place) = (grouping.columns.count, try place(of: grouping.columns.indices.map { row[$0] }))
+        let (width, place) = (grouping.columns.count, try place(of: grouping.columns.indices.map { row[$0] }, budget))
         for (index, reducer) in grouping.reducers.enumerated() {
-            try memory.take(byteCount: reducer.merge(row[width + index], into: &groups[place].states[index]))
+            try memory.take(byteCount: reducer.merge(row[width + index], into: &groups[place].states[index]), budget)
         }
     }
 
-    private mutating func place(of values: [Value]) throws -> Int {
+    private mutating func place(of values: [Value], _ budget: Budget) throws -> Int {
         // NaN is not equal to itself.
         let values = values.map { $0.isAbsent || $0 != $0 ? Value.null : $0 }
-        if let place = places[values] { return place }
-        try memory.takeRow(byteCount: values.reduce(200 + 80 * grouping.reducers.count) { $0 + $1.byteCount })
-        places[values] = groups.count
+        let identity = values.map(\.identity)
+        if let place = places[identity] { return place }
+        // A group becomes a row at the end.
+        let byteCount = values.reduce(200 + 120 * grouping.reducers.count) { $0 + $1.byteCount }
+        try memory.takeRow(byteCount: 2 * byteCount, budget)
+        places[identity] = groups.count
         groups.append((values, grouping.reducers.map { _ in Reducer.State() }))
         return groups.count - 1
     }
@@ -73,7 +80,7 @@ struct Groups {
     ///
     /// - Parameter sources: for each column.
     /// - Returns: false, before it does anything, if the grouping needs more than that.
-    mutating func addColumns(of selection: Selection, _ sources: [Int: Source], _ budget: Budget) throws -> Bool {
+    mutating func addColumns(of selection: Selection, _ sources: Sources, _ budget: Budget) throws -> Bool {
         let keys = grouping.columns.map { if case .sortableText(let field) = sources[$0] { field } else { Int?.none } }
         let operands = grouping.reducers.map {
             if case .number(let field) = $0.column.flatMap({ sources[$0] }) { field } else { Int?.none }
@@ -91,7 +98,8 @@ struct Groups {
             try budget.spend(100 * counts.count { $0 > 0 })
             let places = try counts.indices.map { code in
                 counts[code] == 0
-                    ? 0 : try place(of: keys.map { _ in texts.text(ofCode: code).map { .text($0.array) } ?? .null })
+                    ? 0
+                    : try place(of: keys.map { _ in texts.text(ofCode: code).map { .text($0.array) } ?? .null }, budget)
             }
             for (index, field) in operands.enumerated() {
                 var moments = counts.map { Moments(count: field == nil ? $0 : 0) }
@@ -107,24 +115,29 @@ struct Groups {
     }
 }
 
-/// Limits what one step of a query keeps in memory.
+/// Counts what one step of a query keeps in memory.
 struct StepMemory {
     static let tooManyRows = SearchError(
         "ERR The query needs more than \(QueryPlan.rowLimit) rows or groups. Narrow it, or add LIMIT"
     )
-    private static let byteLimit = 1 << 30
 
     private var rowCount = 0
     private var byteCount = 0
 
-    mutating func takeRow(byteCount: Int) throws {
+    mutating func takeRow(byteCount: Int, _ budget: Budget) throws {
         rowCount += 1
         guard rowCount <= QueryPlan.rowLimit else { throw Self.tooManyRows }
-        try take(byteCount: byteCount)
+        try take(byteCount: byteCount, budget)
     }
 
-    mutating func take(byteCount count: Int) throws {
+    mutating func take(byteCount count: Int, _ budget: Budget) throws {
+        try budget.hold(count)
         byteCount += count
-        guard byteCount <= Self.byteLimit else { throw SearchError("ERR The rows of the query need more than 1 GB") }
+    }
+
+    /// Notes that rows were dropped.
+    mutating func keep(byteCount count: Int, _ budget: Budget) {
+        budget.release(byteCount - count)
+        byteCount = count
     }
 }

@@ -63,7 +63,7 @@ struct PipelineBuilder {
         guard column < QueryPlan.columnLimit else {
             throw SearchError("ERR A query has at most \(QueryPlan.columnLimit) properties")
         }
-        if let source { plan.sources[column] = source }
+        if let source { plan.sources.add(source, for: column) }
         if columns.updateValue(column, forKey: name) != nil, let place = shown.firstIndex(where: { $0.name == name }) {
             shown[place].column = column
         } else if isShown {

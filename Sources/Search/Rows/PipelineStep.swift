@@ -22,18 +22,19 @@ enum PipelineStep {
         }
     }
 
+    var isFilter: Bool { if case .filter = self { true } else { false } }
+
     func run(on rows: inout [Row], _ budget: Budget) throws {
         switch self {
         case .apply(let expression, let column):
-            var memory = StepMemory()
             for index in rows.indices {
                 rows[index][column] = try expression.evaluate(rows[index], budget)
-                try memory.take(byteCount: rows[index][column].byteCount)
+                try budget.hold(rows[index][column].byteCount)
             }
         case .filter(let condition): try rows.removeAll { try !condition.evaluate($0, budget).isTrue }
         case .limit(let offset, let count): rows = Array(rows.dropFirst(offset).prefix(count))
         case .sort, .group:
-            var sink = Sink(before: self)
+            var sink = Sink(before: self, sharesRows: true)
             try sink.add(exchange(&rows, with: []), budget)
             rows = sink.finish(isPartial: false)
         }
@@ -47,9 +48,13 @@ struct Sink {
     var groups: Groups?
     private var wantedCount = Int.max
     private var memory = StepMemory()
+    private let sharesRows: Bool
 
-    /// - Parameter step: nil to keep all rows.
-    init(before step: PipelineStep?) {
+    /// - Parameters:
+    ///   - step: nil to keep all rows.
+    ///   - sharesRows: whether the budget holds the memory of the arriving rows already.
+    init(before step: PipelineStep?, sharesRows: Bool = false) {
+        self.sharesRows = sharesRows
         switch step {
         case .sort(let keys, let limit):
             best = TopN(limit: limit ?? .max) { one, other in
@@ -68,6 +73,8 @@ struct Sink {
 
     /// Whether further rows would change nothing.
     var isFull: Bool { rows.count >= wantedCount }
+    /// The number of rows that it takes until it is full.
+    var room: Int { best == nil ? wantedCount - rows.count : .max }
     /// The number of rows that could fill it, or 64 if it is nearly full.
     var missingCount: Int { best == nil ? max(wantedCount - rows.count, rows.isEmpty ? 1 : 64) : .max }
 
@@ -75,12 +82,24 @@ struct Sink {
         try budget.spend(added.count * (best == nil ? 10 : 100))
         for row in added where !isFull {
             if try groups?.add(row, budget) != nil { continue }
+            guard best?.accepts(row) != false else { continue }
             if best?.count ?? rows.count < wantedCount, best?.bound == nil {
-                try memory.takeRow(byteCount: row.byteCount)
+                try memory.takeRow(byteCount: byteCount(of: row), budget)
+            } else {
+                try memory.take(byteCount: byteCount(of: row), budget)
             }
-            if best?.offer(row) == nil { rows.append(row) }
+            guard let count = best?.count else {
+                rows.append(row)
+                continue
+            }
+            best?.add(row)
+            if let kept = best?.elements, kept.count <= count {
+                memory.keep(byteCount: kept.reduce(0) { $0 + byteCount(of: $1) }, budget)
+            }
         }
     }
+
+    private func byteCount(of row: Row) -> Int { sharesRows ? MemoryLayout<Row>.stride : row.byteCount }
 
     /// - Parameter isPartial: whether other shards add their rows to these.
     mutating func finish(isPartial: Bool) -> [Row] {

@@ -90,11 +90,12 @@ struct Reducer {
         case .sample where state.values.count >= 2 * Int(parameter):
             state.values = sample(state.values + [value])
             return 0
-        case .distinctCount, .roughDistinctCount, .list: if !state.known.insert(value).inserted { return 0 }
+        case .distinctCount, .roughDistinctCount, .list: if !state.known.insert(value.identity).inserted { return 0 }
         default: break
         }
         state.values.append(value)
-        return value.byteCount
+        // The array and the set have unused room.
+        return 32 + value.byteCount
     }
 
     private func sample(_ pairs: [Value]) -> [Value] {

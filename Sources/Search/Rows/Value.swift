@@ -9,6 +9,10 @@ enum Value: Hashable, Sendable {
     case number(Double)
     case text([UInt8])
     case list([Value])
+    /// A number of a JSON document whose text is not the usual one. It may have more digits than a double.
+    indirect case literal(Double, text: [UInt8])
+    /// The matches of a JSON path. A reply shows their array, and steps compute with the first.
+    indirect case matches(first: Value, array: [UInt8])
 
     init(_ isTrue: Bool) { self = .number(isTrue ? 1 : 0) }
     init(_ integer: Int) { self = .number(Double(integer)) }
@@ -16,15 +20,35 @@ enum Value: Hashable, Sendable {
     var isAbsent: Bool {
         switch self {
         case .missing, .null: true
-        case .number, .text, .list: false
+        case .number, .text, .list, .literal: false
+        case .matches(let first, _): first.isAbsent
+        }
+    }
+
+    /// The value with which steps compute.
+    var plain: Value {
+        switch self {
+        case .literal(let number, _): .number(number)
+        case .matches(let first, _): first.plain
+        case .missing, .null, .number, .text, .list: self
+        }
+    }
+
+    /// Equal for the values of one group. Large integers differ in digits that a double lacks.
+    var identity: Value {
+        switch self {
+        case .literal(let number, let text): number.magnitude < 0x1p53 ? .number(number) : .text(text)
+        case .matches(let first, _): first.identity
+        case .missing, .null, .number, .text, .list: self
         }
     }
 
     /// The value as a number, also if it is the text of one.
     var number: Double? {
         switch self {
-        case .number(let number): number
+        case .number(let number), .literal(let number, _): number
         case .text(let text): text.number
+        case .matches(let first, _): first.number
         case .missing, .null, .list: nil
         }
     }
@@ -32,7 +56,8 @@ enum Value: Hashable, Sendable {
     /// The value as a text, also if it is a number.
     var string: [UInt8]? {
         switch self {
-        case .text(let text): text
+        case .text(let text), .literal(_, let text): text
+        case .matches(let first, _): first.string
         case .number(let number):
             number.isNaN
                 ? Array("-nan")
@@ -40,6 +65,9 @@ enum Value: Hashable, Sendable {
         case .missing, .null, .list: nil
         }
     }
+
+    /// The text in a reply.
+    var shown: [UInt8]? { if case .matches(_, let array) = self { array } else { string } }
 
     /// A list, or the value alone.
     var elements: [Value] { if case .list(let elements) = self { elements } else { [self] } }
@@ -50,6 +78,7 @@ enum Value: Hashable, Sendable {
         case .number(let number): number != 0
         case .text(let text): !text.isEmpty
         case .list(let elements): !elements.isEmpty
+        case .literal, .matches: plain.isTrue
         }
     }
 
@@ -59,6 +88,8 @@ enum Value: Hashable, Sendable {
         case .text(let text): 48 + text.count
         case .list(let elements): elements.reduce(48) { $0 + $1.byteCount }
         case .missing, .null, .number: 16
+        case .literal(_, let text): 80 + text.count
+        case .matches(let first, let array): 80 + first.byteCount + array.count
         }
     }
 
@@ -74,6 +105,7 @@ enum Value: Hashable, Sendable {
             case (.text(let one), .text(let two)): one.withBytes { one in two.withBytes(one.order) }
             case (.list(let one), .list(let two)):
                 zip(one, two).lazy.map { $0.order($1) }.first { $0 != 0 } ?? one.count - two.count
+            case (.literal, _), (.matches, _), (_, .literal), (_, .matches): plain.order(other.plain)
             default: own - theirs
             }
         return isAscending ? order : -order
@@ -85,12 +117,13 @@ enum Value: Hashable, Sendable {
         case .text: 1
         case .list: 2
         case .missing, .null: 3
+        case .literal, .matches: plain.rank
         }
     }
 
     /// Numbers are strings in both versions of RESP.
     func write(to reply: ReplyBuffer) {
-        guard case .list(let elements) = self else { return string?.withBytes { reply.bulk($0) } ?? reply.null() }
+        guard case .list(let elements) = self else { return shown?.withBytes { reply.bulk($0) } ?? reply.null() }
         reply.array(elements.count)
         for element in elements { element.write(to: reply) }
     }
@@ -102,12 +135,22 @@ enum Value: Hashable, Sendable {
 
     var packed: [UInt8] {
         var writer = WireWriter(capacity: 32)
-        pack(into: &writer)
+        pack(into: &writer, knowsJSON: true)
         return writer.bytes
     }
 
-    private func pack(into writer: inout WireWriter) {
+    /// - Parameter knowsJSON: false for a node of version 1.1, which gets the texts of `literal` and `matches`.
+    func pack(into writer: inout WireWriter, knowsJSON: Bool) {
         switch self {
+        case .literal(let number, let text) where knowsJSON:
+            writer.byte(5)
+            writer.fixed(number.bitPattern, .littleEndian)
+            writer.string(text)
+        case .matches(let first, let array) where knowsJSON:
+            writer.byte(6)
+            first.pack(into: &writer, knowsJSON: true)
+            writer.string(array)
+        case .literal(_, let text), .matches(_, let text): Value.text(text).pack(into: &writer, knowsJSON: false)
         case .missing: writer.byte(0)
         case .null: writer.byte(1)
         case .number(let number):
@@ -117,14 +160,27 @@ enum Value: Hashable, Sendable {
             writer.byte(3)
             writer.string(text)
         case .list(let elements):
-            writer.byte(4)
-            writer.number(elements.count)
-            for element in elements { element.pack(into: &writer) }
+            Self.beginList(count: elements.count, in: &writer)
+            for element in elements { element.pack(into: &writer, knowsJSON: knowsJSON) }
         }
+    }
+
+    /// The packed elements must follow.
+    static func beginList(count: Int, in writer: inout WireWriter) {
+        writer.byte(4)
+        writer.number(count)
     }
 
     init(packed bytes: Bytes) throws {
         self = try WireReader.readingIndex(bytes) { try Value(from: &$0, depth: 0) }
+    }
+
+    init(from reader: inout WireReader) throws { try self.init(from: &reader, depth: 0) }
+
+    /// Reads what `beginList` has written.
+    static func listCount(_ reader: inout WireReader) throws -> Int {
+        guard try reader.byte() == 4 else { throw MalformedMessage() }
+        return try reader.count()
     }
 
     private init(from reader: inout WireReader, depth: Int) throws {
@@ -137,6 +193,10 @@ enum Value: Hashable, Sendable {
             var elements: [Value] = []
             for _ in 0..<(try reader.number()) { elements.append(try Value(from: &reader, depth: depth + 1)) }
             self = .list(elements)
+        case 5:
+            self = .literal(Double(bitPattern: try reader.fixed(.littleEndian)), text: try reader.string().array)
+        case 6 where depth < Self.depthLimit:
+            self = .matches(first: try Value(from: &reader, depth: depth + 1), array: try reader.string().array)
         default: throw MalformedMessage()
         }
     }

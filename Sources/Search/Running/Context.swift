@@ -26,11 +26,18 @@ struct Context {
     let hasAllDocuments: Bool
     /// Whether the node has answered for its own slots already.
     let isSupplement: Bool
+    let paging: Paging
 
     /// Fills the rows from `start` on, and removes those whose keys are gone.
     func read(_ rows: inout [Row], from start: Int, _ fill: @escaping Filler) throws {
         guard start < rows.count else { return }
-        var reading = Reading(rest: rows[start...], done: Array(rows[..<start]), isJSON: isJSON, fill: fill)
+        var reading = Reading(
+            rest: rows[start...],
+            done: Array(rows[..<start]),
+            isJSON: isJSON,
+            fill: fill,
+            budget: budget
+        )
         rows = []
         switch place {
         case .worker(let call, let mayLeave):
@@ -81,7 +88,8 @@ private struct Reading {
     var done: [Row]
     let isJSON: Bool
     let fill: Context.Filler
-    var memory = StepMemory()
+    /// The thread of the query waits while the worker uses it.
+    let budget: Budget
 
     /// Returns false if it has stopped at a key whose value is lent.
     mutating func readSlice(_ call: Call) throws -> Bool {
@@ -110,7 +118,7 @@ private struct Reading {
             }
             try fill(&row, document)
             let byteCount = row.byteCount
-            try memory.take(byteCount: byteCount)
+            try budget.hold(byteCount)
             done.append(row)
             return byteCount
         }

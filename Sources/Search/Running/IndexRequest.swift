@@ -16,6 +16,8 @@ protocol IndexRequest {
     var plan: QueryPlan? { get }
     var waitsForScan: Bool { get }
     var changesKeys: Bool { get }
+    /// Whether it follows the `Paging` of its context.
+    var readsInPages: Bool { get }
 
     func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult
     /// Must announce its work before it has any other effect.
@@ -28,6 +30,7 @@ extension IndexRequest {
     var plan: QueryPlan? { nil }
     var waitsForScan: Bool { true }
     var changesKeys: Bool { false }
+    var readsInPages: Bool { false }
 
     func answer(in snapshot: IndexSnapshot, statistics: Statistics?, _ context: Context) throws -> ShardResult {
         try plan?.answer(in: snapshot, statistics: statistics, context) ?? ShardResult()
@@ -43,6 +46,9 @@ struct RequestSetting {
     let cursors: Cursors
     /// The name of the user.
     let user: [UInt8]
+    /// All words of the command.
+    let words: [[UInt8]]
+    let page: Cursors.KeyPage?
 }
 
 /// A request as a client has sent it. It is parsed again for each attempt, because its index may have changed.
@@ -51,14 +57,33 @@ struct Submission: @unchecked Sendable {
     /// All words of the command.
     let words: [[UInt8]]
     let user: [UInt8]
+    /// Set if the request is the read of a cursor.
+    var page: Cursors.KeyPage?
     /// In monotonic milliseconds.
     let startTime = Budget.now
+
+    var paging: Paging { page.map { .keys($0.keys) } ?? .first }
+
+    /// About the memory that it and its parsed form keep while it waits.
+    var byteCount: Int { (words + (page?.keys ?? [])).reduce(4096) { $0 + 64 + 8 * $1.count } }
+
+    var unknownIndex: SearchError {
+        page == nil
+            ? type.error(forUnknownIndex: words[1]) : SearchError("The index was dropped while the cursor was idle")
+    }
 
     /// - Returns: also the time at which the request fails, in monotonic milliseconds.
     func parse(for schema: Schema, _ settings: SearchSettings, _ cursors: Cursors) throws -> (
         request: any IndexRequest, deadline: Int64
     ) {
-        let setting = RequestSetting(schema: schema, settings: settings, cursors: cursors, user: user)
+        let setting = RequestSetting(
+            schema: schema,
+            settings: settings,
+            cursors: cursors,
+            user: user,
+            words: words,
+            page: page
+        )
         let request = try OptionReader.reading(words, from: 2) { reader in
             let request = try type.init(&reader, setting)
             guard reader.isAtEnd else { throw reader.unknownArgument }
@@ -71,8 +96,8 @@ struct Submission: @unchecked Sendable {
 
 extension DeferredReply {
     /// Returns the budget of a thread, or throws if it is spent already.
-    func budget(until deadline: Int64) throws -> Budget {
-        let budget = Budget(isQuick: false, deadline: deadline) { isAbandoned }
+    func budget(until deadline: Int64, _ memory: QueryMemory) throws -> Budget {
+        let budget = Budget(isQuick: false, deadline: deadline, memory: memory) { isAbandoned }
         try budget.checkTime()
         return budget
     }

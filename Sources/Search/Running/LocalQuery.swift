@@ -55,8 +55,7 @@ struct LocalQuery: Sendable {
         guard let item = catalog.item(named: submission.words[1]),
             shardRequest?.fingerprint ?? item.schema.fingerprint == item.schema.fingerprint
         else {
-            throw shardRequest == nil
-                ? submission.type.error(forUnknownIndex: submission.words[1]) : SearchError.otherDefinition
+            throw shardRequest == nil ? submission.unknownIndex : SearchError.otherDefinition
         }
         let (request, deadline) = try submission.parse(
             for: item.schema,
@@ -82,13 +81,12 @@ struct LocalQuery: Sendable {
             scope: Scope(now: call.now, slots: coverage.slots, allows: allows, excludedKeys: coverage.excludedKeys),
             coverage: coverage,
             deadline: deadline,
-            isCurrent: { [index = item.index, generation = item.index.generation] in
-                index.generation == generation && catalog.indexes.contains { $0 === index }
-            }
+            isCurrent: { [index = item.index, generation = item.index.generation] in index.generation == generation }
         )
         let mark = reply.mark
         do {
-            try answer(work, .worker(call, mayLeave: mayLeave), Budget(isQuick: mayLeave, deadline: deadline), reply)
+            let budget = Budget(isQuick: mayLeave, deadline: deadline, memory: call.executor.queryMemory)
+            try answer(work, .worker(call, mayLeave: mayLeave), budget, reply)
             return nil
         } catch {
             reply.rewind(to: mark)
@@ -103,16 +101,17 @@ struct LocalQuery: Sendable {
             scheduler.startScans(of: core.catalog, executor)
             return executor.later { retry(deferredReply, $0) }
         }
-        let shared = UnsafeTransfer(work)
+        let (shared, memory) = (UnsafeTransfer((work, QueryMemory.Reservation(in: core.memory.queries))), core.memory)
+        do { try shared.value.1.grow(by: submission.byteCount) } catch {
+            return deferredReply.send { _ in throw error }
+        }
         scheduler.queries.run(on: executor) {
-            deferredReply.send { reply in
-                let work = shared.value
-                try answer(
-                    work,
-                    .thread(core, worker: worker, work.isCurrent),
-                    try deferredReply.budget(until: work.deadline),
-                    reply
-                )
+            memory.withCopiesOfIndexes {
+                deferredReply.send { reply in
+                    let work = shared.value.0
+                    let budget = try deferredReply.budget(until: work.deadline, memory.queries)
+                    try answer(work, .thread(core, worker: worker, work.isCurrent), budget, reply)
+                }
             }
         }
     }
@@ -144,15 +143,20 @@ struct LocalQuery: Sendable {
                 isJSON: snapshot.schema.definition.isJSON,
                 scope: work.scope,
                 hasAllDocuments: shardRequest == nil,
-                isSupplement: scatterRequest?.isSupplement == true
+                isSupplement: scatterRequest?.isSupplement == true,
+                paging: shardRequest?.paging ?? submission.paging
             )
             part = try work.request.answer(in: snapshot, statistics: shardRequest?.statistics, context)
         }
         part.microseconds = Int((Clock.monotonicNanoseconds() - start) / 1000)
-        guard shardRequest != nil else { return try work.request.write([part], to: reply, budget) }
+        guard let shardRequest else { return try work.request.write([part], to: reply, budget) }
         let openSlots = work.coverage.openSlots
         let openKeys = openSlots.isEmpty ? [] : try snapshot.keys(inSlots: openSlots.contains, budget)
-        try budget.spend(part.lists.joined().reduce(0) { $0 + $1.byteCount } / 4)
-        work.coverage.answer(with: part.packed, openKeys: openKeys, to: reply)
+        let byteCount = part.lists.joined().reduce(part.laterKeys?.bytes.count ?? 0) { $0 + $1.byteCount }
+        try budget.spend(byteCount / 4)
+        try budget.hold(2 * byteCount)
+        let content = part.packed(knowsJSON: shardRequest.answerLimit != nil)
+        try shardRequest.answerLimit?.check(content.count)
+        work.coverage.answer(with: content, openKeys: openKeys, to: reply)
     }
 }

@@ -12,16 +12,20 @@ extension ScatterGather {
     static func run(_ submission: Submission, _ call: Call, then conclusion: ((DeferredReply) -> Void)? = nil) {
         run(submission.words, call) { scatterGather in
             let catalog = scatterGather.executor.core.catalog
-            guard let schema = catalog.item(named: submission.words[1])?.schema else {
-                throw submission.type.error(forUnknownIndex: submission.words[1])
-            }
+            guard let schema = catalog.item(named: submission.words[1])?.schema else { throw submission.unknownIndex }
             var shardRequest = ShardRequest(
                 fingerprint: schema.fingerprint,
                 settings: scatterGather.executor.searchSettings
             )
             let (request, deadline) = try submission.parse(for: schema, shardRequest.settings, catalog.cursors)
+            shardRequest.answerLimit = AnswerLimit(scatterGather.executor.queryMemory)
+            if request.readsInPages { shardRequest.paging = submission.paging }
             func finish(_ parts: [ShardResult]) {
-                if let conclusion {
+                // A node of version 1.1 has sent all its rows, so the others must do the same.
+                if case .first = shardRequest.paging, !parts.allSatisfy(\.knowsPages) {
+                    shardRequest.paging = .none
+                    scatterGather.collect(shardRequest, then: finish)
+                } else if let conclusion {
                     conclusion(scatterGather.deferredReply)
                 } else {
                     scatterGather.reply(to: request, parts, deadline)
@@ -45,15 +49,22 @@ extension ScatterGather {
         let write = UnsafeTransfer { (reply: ReplyBuffer, budget: Budget) in
             try request.write(try parts.map { try $0.unpackingRows(budget) }, to: reply, budget)
         }
+        let memory = executor.core.memory.queries
         let isDone = deferredReply.sendIfDone { reply in
-            do { try write.value(reply, Budget(isQuick: true)) } catch let error as SearchError
+            do { try write.value(reply, Budget(isQuick: true, memory: memory)) } catch let error as SearchError
                 where error == .takesLong
             { return false }
             return true
         }
         guard !isDone else { return }
+        // The answers wait for a thread.
+        let waiting = UnsafeTransfer(QueryMemory.Reservation(in: memory))
+        do { try waiting.value.grow(by: parts.reduce(0) { $0 + $1.packedByteCount }) } catch {
+            return deferredReply.send { _ in throw error }
+        }
         executor.core.catalog.scheduler.queries.run(on: executor) { [deferredReply] in
-            deferredReply.send { try write.value($0, try deferredReply.budget(until: deadline)) }
+            deferredReply.send { try write.value($0, try deferredReply.budget(until: deadline, memory)) }
+            extendLifetime(waiting)
         }
     }
 }

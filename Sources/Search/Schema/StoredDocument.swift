@@ -62,24 +62,18 @@ struct StoredDocument {
         return path.values(in: root)
     }
 
-    /// - Parameter hasAllMatches: whether a path gives a JSON array of its matches, and not the first one.
-    func value(_ property: Property, hasAllMatches: Bool = false) throws -> Value {
+    /// Returns the first value of a property.
+    func value(_ property: Property, as form: Source.StoredForm = .text) throws -> Value {
         if property.isKey { return .text(key.array) }
         guard property.path != nil else {
-            return field(property).map { .text($0.value.withBytes(\.array)) } ?? .missing
+            return field(property).map { form.apply(to: .text($0.value.withBytes(\.array))) } ?? .missing
         }
         guard let matches = matches(property) else {
             throw SearchError("ERR A path needs too much work, or has a pattern that is too large")
         }
-        guard let first = matches.first else { return .missing }
-        if hasAllMatches { return .text([0x5B] + matches.map(\.text).joined(separator: [0x2C]) + [0x5D]) }
-        return switch first.content {
-        case .null: .null
-        case .boolean(let isTrue): .number(isTrue ? 1 : 0)
-        case .string(let string): .text(string)
-        // The text of a number has all its digits.
-        case .number, .array, .object: .text(first.text)
-        }
+        guard let first = matches.first.map(Value.init) else { return .missing }
+        guard form == .allMatches else { return form.apply(to: first) }
+        return .matches(first: first, array: [0x5B] + matches.map(\.text).joined(separator: [0x2C]) + [0x5D])
     }
 
     /// Returns the names and values of all fields in turn. A JSON document has the one field `$`.
@@ -96,5 +90,27 @@ struct StoredDocument {
             }
             return fields
         }
+    }
+}
+
+extension Value {
+    fileprivate init(_ value: JSONValue) {
+        switch value.content {
+        case .null: self = .null
+        case .boolean(let isTrue): self.init(isTrue)
+        case .string(let string): self = .text(string)
+        case .number(let number):
+            let text = value.text
+            let isUsual = number.magnitude < 0x1p53 && Value.number(number).string == text
+            self = isUsual ? .number(number) : .literal(number, text: text)
+        case .array, .object: self = .text(value.text)
+        }
+    }
+}
+
+extension Source.StoredForm {
+    fileprivate func apply(to value: Value) -> Value {
+        guard self == .normalized, let number = value.number else { return value }
+        return .text(withDoubleText(number, \.array))
     }
 }
