@@ -181,6 +181,7 @@ let package = Package(
             name: "FeatureTests",
             dependencies: modules(
                 features + ["Cluster", "Commands", "ScatterGather", "Keyspace", "Persistence", "Protocol", "Search"]
+                    + ["Configuration", "Engine", "NodeSimulator", "TimeSeries"]
             ),
             swiftSettings: rules
         ),

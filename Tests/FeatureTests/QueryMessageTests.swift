@@ -43,6 +43,22 @@ private func length(_ count: Int) -> [UInt8] { [UInt8(count % 256), UInt8(count 
         #expect(throws: SearchError.malformedIndex) { try Array(expected.dropLast()).withBytes(Value.init(packed:)) }
     }
 
+    @Test func `has the texts of JSON values for an entry node of version 1.1`() {
+        var writer = WireWriter()
+
+        Value.list([.literal(1, text: [0x31]), .matches(first: .null, array: [0x5B])])
+            .pack(into: &writer, knowsJSON: false)
+
+        #expect(writer.bytes == joined([4, 2], [3, 1, 0x31], [3, 1, 0x5B]))
+    }
+
+    @Test func `tells the answer of a shard of version 1.1, which has all rows`() throws {
+        let answer = Value.list([Value(0), Value(0), .null, Value(0), .text(Value.list([]).packed)])
+
+        #expect(try !answer.packed.withBytes(ShardResult.init(packed:)).knowsPages)
+        #expect(try ShardResult().packed(knowsJSON: true).withBytes(ShardResult.init(packed:)).knowsPages)
+    }
+
     @Test(arguments: 0..<4 as Range<UInt64>)
     func `is read whole or refused if it is damaged`(seed: UInt64) {
         var random = SplitMix(state: seed)

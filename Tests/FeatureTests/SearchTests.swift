@@ -92,12 +92,15 @@ private func mutations(of bytes: [UInt8], count: Int) -> [[UInt8]] {
         var part = ShardResult()
         (part.total, part.statistics.frequencies) = (7, [[1]: 2])
         part.lists = [[Row(key: [1], values: [.missing, .number(0.5), .list([.null, .text([2])])])]]
+        part.lists[0][0].fields = [.matches(first: .literal(1, text: Array("1.0")), array: Array("[1.0]"))]
+        part.laterKeys = try KeyList(packed: [1, 0, 0, 0, 7, 0, 0, 0, 0])
         func unpack(_ bytes: [UInt8]) throws -> ShardResult {
             try bytes.withBytes(ShardResult.init(packed:)).unpackingRows(Budget(isQuick: false))
         }
 
-        #expect(try unpack(part.packed).packed == part.packed)
-        #expect(mutations(of: part.packed, count: 1000).compactMap { try? unpack($0) }.allSatisfy { $0.total >= 0 })
+        let packed = part.packed(knowsJSON: true)
+        #expect(try unpack(packed).packed(knowsJSON: true) == packed)
+        #expect(mutations(of: packed, count: 1000).compactMap { try? unpack($0) }.allSatisfy { $0.total >= 0 })
     }
 }
 
