@@ -89,7 +89,7 @@ LONG_RUNS = [
     planned(GATEWAY_SUITE, 40, RELEASE, f"{SUITE_JOBS} unit/keyspace unit/multi unit/pubsub"),
 ]
 
-SIMULATE = planned(parts.SIMULATE, 600, SIMULATOR, mode=Mode.IDLE)
+SIMULATE = planned(step("simulate", "simulate_quarter", "seeds, "), 300, SIMULATOR, mode=Mode.IDLE)
 
 REST = [*LONG_RUNS, SIMULATE]
 

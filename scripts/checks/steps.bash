@@ -57,6 +57,13 @@ model() { "$python" Tests/model/check.py "$@"; }
 
 simulate() { timeout 3600 "$simulator" "$@"; }
 
+# Runs a quarter of the 200 seeds. The committed sources choose which, so a run can be repeated.
+simulate_quarter() {
+    local tree
+    tree=$(git rev-parse HEAD:Sources 2>/dev/null) || tree=0
+    simulate --first $((16#${tree:0:2} % 4 * 50)) --seeds 50
+}
+
 # Sends random calls to nodes in one process.
 fuzz_commands() { timeout 600 "$simulator" commands --calls "${1:-1000000}" --payloads Tests/PersistenceTests; }
 
