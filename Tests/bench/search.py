@@ -1,9 +1,10 @@
 """Search beside the recorded costs of Redis's module, the text library tantivy, and the HNSW index of faiss.
 
-The CPU time of Apus covers all its threads, with the merges and links that follow writes. It also covers the network
-and the parsing of queries, which the libraries do not have.
+The CPU time of Apus covers all its threads, with the merges and links that follow writes, and the parsing of queries.
+The libraries have no network, so the cost of a GET with a reply of the same size is subtracted beside them.
 """
 
+import json
 import os
 import random
 import statistics
@@ -20,7 +21,7 @@ import search_corpus
 from comparison import Report, cpu_nanoseconds, end, memory
 from documents import run
 from vectors import QUERY_COUNT, Sample, measure_faiss, microseconds
-from wire import wait_for
+from wire import command, wait_for
 
 Command = tuple[object, ...]
 
@@ -71,6 +72,14 @@ def row(name: str, ours: float, theirs: float) -> list[str]:
     return [name, f"{ours:.4g}", f"{theirs:.4g}", f"{ours / theirs:.2f}"]
 
 
+def without_network(node: Any, commands: Sequence[Command]) -> float:
+    """Returns the microseconds of CPU for each command, less those of a GET whose reply has the same size."""
+    with node.wire(timeout=60) as wire:
+        size = statistics.mean(len(command(*reply)) for reply in wire.pipeline(commands[:32]))
+        wire.call("SET", "reply", "x" * int(size))
+    return run(node, commands) - run(node, [("GET", "reply")] * len(commands))
+
+
 def record(number: int) -> Command:
     body = " ".join(f"{word}{number % modulus}" for word, modulus in RECORD_WORDS.items())
     return ("HSET", f"doc:{number}", "body", body, "tag", f"c{number % 20}", "price", 37 * number % 1000)
@@ -99,6 +108,33 @@ def compare_with_module(apus: Any, redis: Any, rounds: int) -> None:
     index_bytes = (memory(apus)[1] - plain_bytes) / RECORD_COUNT
     rows.append([*row("bytes of index for a document", index_bytes, MODULE_INDEX_BYTES), ""])
     Report().table(f"Search: {RECORD_COUNT:,} records", ["", "Apus", "module", "Apus : module", "µs of Apus"], rows)
+
+
+def measure_fixed_costs(apus: Any, rounds: int) -> None:
+    """Measures work that should not depend on the number of indexes, or on the size of a document."""
+
+    def cost(commands: Sequence[Command]) -> float:
+        return statistics.median(run(apus, commands) for _ in range(3 * rounds))
+
+    sets: list[Command] = [("SET", f"session:{number % 1000}", 1) for number in range(20_000)]
+    run(apus, [("FLUSHALL", "SYNC"), *sets])
+    plain_set = cost(sets)
+    run(apus, [words(f"FT.CREATE i{number} PREFIX 1 tenant{number}: SCHEMA t TEXT") for number in range(2000)])
+    settle(apus)
+    rows = [row("a SET that no index covers: with 2,000 indexes, and with none", cost(sets), plain_set)]
+
+    run(apus, [("FLUSHALL", "SYNC"), ("SET", "plain", "v"), words("FT.CREATE i PREFIX 1 doc: SCHEMA body TEXT")])
+    write(apus, [record(number) for number in range(RECORD_COUNT)])
+    nothing = cost([words("FT.SEARCH i absent DIALECT 2")] * 5000)
+    rows.append(row("a query that finds nothing, and a GET", nothing, cost([("GET", "plain")] * 20_000)))
+
+    run(apus, [("FLUSHALL", "SYNC"), words("FT.CREATE i ON JSON SCHEMA $.body AS body TEXT")])
+    for key, count in ("large", 100_000), ("small", 100):
+        body = " ".join(f"word{number}" for number in range(count))
+        run(apus, [("JSON.SET", key, "$", json.dumps({"body": body, "visits": 0}))])
+    large, small = (cost([("JSON.NUMINCRBY", key, "$.visits", 1)] * 320) for key in ("large", "small"))
+    rows.append(row("a change of a JSON member that no field covers: in 1 MB, and in 1 KB", large, small))
+    Report().table("Search: µs of fixed costs", ["", "first", "second", "first : second"], rows)
 
 
 def text_queries(texts: list[str]) -> dict[str, list[tuple[str, str]]]:
@@ -146,7 +182,10 @@ def compare_with_tantivy(apus: Any, count: int, rounds: int) -> None:
         with apus.wire(timeout=60) as wire:
             if [reply[0] for reply in wire.pipeline(commands)] != ask():
                 raise RuntimeError(f"Apus and tantivy have different totals for {name}")
-        found = [(run(apus, commands), microseconds(time.process_time_ns, ask, len(queries))) for _ in range(rounds)]
+        found = [
+            (without_network(apus, commands), microseconds(time.process_time_ns, ask, len(queries)))
+            for _ in range(rounds)
+        ]
         ours, theirs = map(statistics.median, zip(*found, strict=True))
         rows.append([*row(name, ours, theirs), f"{statistics.mean(ask()):.0f}"])
     title = f"Search: µs for the best ten and the total, in {len(texts):,} texts"
@@ -181,7 +220,9 @@ def compare_with_faiss(apus: Any, count: int, rounds: int) -> None:
 
     breadth, recall = sample.least_breadth(lambda breadth: nearest(apus, knn_commands(sample, breadth)))
     plain, filtered = knn_commands(sample, breadth), knn_commands(sample, breadth, "@group:{g0}")
-    plain_cost, filtered_cost = (statistics.median(run(apus, c) for _ in range(rounds)) for c in (plain, filtered))
+    plain_cost, filtered_cost = (
+        statistics.median(without_network(apus, commands) for _ in range(rounds)) for commands in (plain, filtered)
+    )
     names = ["µs to add a vector", "bytes of index for a vector", "EF", "recall@10", "µs for a search"]
     ours = [build_cpu * 1e6 / count, index_bytes, breadth, recall, plain_cost]
     rows = [row(*figures) for figures in zip(names, ours, measure_faiss(sample), strict=True)]
@@ -209,6 +250,7 @@ def search(folder: Path, servers: list[Any], quick: bool) -> None:
     rounds = 3 if quick else 9
     try:
         compare_with_module(nodes["Apus"], nodes["Redis"], rounds)
+        measure_fixed_costs(nodes["Apus"], rounds)
         compare_with_tantivy(nodes["Apus"], 200_000, rounds)
         compare_with_faiss(nodes["Apus"], int(os.environ.get("BENCH_VECTORS", 19_900)), rounds)
     finally:
