@@ -102,6 +102,29 @@ def test_a_cache_with_a_large_index_keeps_its_size(start, workers):
     assert min(sizes[30:]) > 7000 and max(sizes) < 22_000, sizes
 
 
+def test_readers_evict_no_key_from_a_cache(start, workers):
+    node = start("apus", "--maxmemory-policy", "allkeys-lru", "--hz", 100, workers=workers)
+    with node.wire(timeout=60) as wire:
+        wire.call("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+        wire.pipeline([("HSET", number, "n", number, "t", "x" * 4000) for number in range(8000)])
+        wire.call("FT.SEARCH", "i", "*")
+        wire.call("CONFIG", "SET", "maxmemory", int(node.client().info("memory")["used_memory"] * 1.15))
+        export = ("FT.AGGREGATE", "i", "*", "LOAD", "*")
+
+        assert "query-memory-limit" in wire.call(*export, "SORTBY", 1, "@n", "WITHCURSOR")
+        wire.call("CONFIG", "SET", "query-memory-limit", "200mb")
+        assert wire.call(*export, "SORTBY", 1, "@n", "WITHCURSOR", "COUNT", 1)[1] > 0
+        (_, *rows), cursor = wire.call(*export, "WITHCURSOR", "COUNT", 100)
+        while cursor:
+            (_, *more), cursor = wire.call("FT.CURSOR", "READ", "i", cursor)
+            rows += more
+            assert wire.call("SET", "visits", 1) == "OK"
+            time.sleep(0.01)
+
+        assert len(rows) == 8000 and wire.call("DBSIZE") == 8001
+        assert node.client().info("search")["search_used_memory_queries"] > 32_000_000
+
+
 def test_a_query_fails_if_its_database_is_replaced(server):
     fill(server, 40_000)
     run(server, "FT.CREATE i SCHEMA t TEXT", "FT.SEARCH i all", "CONFIG RESETSTAT")

@@ -134,6 +134,37 @@ def test_rights_and_cursors_hold_across_shards(cluster, model):
     assert sorted(key.decode() for _, key in rows) == sorted(key for key in model.documents if key[3] in "ab")
 
 
+@pytest.mark.parametrize("kind", ["failover", "atomic move"])
+def test_a_cursor_reads_each_document_once_after_a_change_of_owner(cluster, model, kind):
+    wire = cluster.connect(cluster.primaries[2])
+    (_, *rows), cursor = wire.call("FT.AGGREGATE", "i", "*", "LOAD", 1, "@__key", "WITHCURSOR", "COUNT", 7)
+
+    cluster.change(kind)
+
+    while cursor:
+        (_, *more), cursor = wire.call("FT.CURSOR", "READ", "i", cursor)
+        rows += more
+    assert sorted(key.decode() for _, key in rows) == sorted(model.documents)
+
+
+def test_an_entry_node_gets_no_more_rows_than_its_budget_allows(cluster):
+    entry, wire = cluster.primaries[0], cluster.connect(cluster.primaries[0])
+    wire.call("FT.CREATE", "i", "SCHEMA", "n", "NUMERIC")
+    wire.pipeline([("HSET", number, "n", number, "t", "x" * 4000) for number in range(600)])
+    wire.pipeline([("TS.ADD", f"s{number}", 1, 1, "LABELS", "a", "b", "c", "x" * 4000) for number in range(600)])
+    entry.call("CONFIG", "SET", "query-memory-limit", "1mb")
+
+    replies = [
+        wire.call("FT.SEARCH", "i", "*", "LIMIT", 0, 600),
+        wire.call("TS.MGET", "WITHLABELS", "FILTER", "a=b"),
+        wire.call("FT.AGGREGATE", "i", "*", "LOAD", "*", "WITHCURSOR", "COUNT", 20),
+    ]
+    entry.call("CONFIG", "SET", "query-memory-limit", 0)
+
+    assert ["query-memory-limit" in reply for reply in replies] == [True, True, False]
+    assert wire.call("FT.CURSOR", "DEL", "i", replies[2][1]) == "OK"
+
+
 def test_a_node_that_joins_gets_the_definitions(start):
     first, second = start_member(start), start_member(start)
     give_out_slots([first])
