@@ -21,9 +21,10 @@ libraries_of() {
 
 # Prints the paths of the libraries that the program loads with dlopen, which ldd does not show.
 loaded_libraries() {
-    local name
-    name=$(sed -n 's/^#define LOADED_LIBRARY "\(.*\)"/\1/p' Sources/CHTTP/CHTTP.c)
-    echo "/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)/$name"
+    local folder
+    folder=/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)
+    sed -n "s|^#define LOADED_LIBRARY \"\(.*\)\"|$folder/\1|p" Sources/CHTTP/CHTTP.c
+    sed -n "s|.* let loadedLibrary = \"\(.*\)\"|$folder/\1|p" Sources/Search/Shapes/Geometry.swift
 }
 
 # Prints the paths of all shared libraries that the program and the given tools need.

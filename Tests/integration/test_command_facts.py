@@ -33,11 +33,11 @@ NEWER_IN_REDIS |= {f"ar{name}" for name in "count del delrange get getrange grep
 NEWER_IN_REDIS |= {f"v{name}" for name in "add card dim emb getattr info ismember links randmember range rem setattr sim".split()}
 NEWER_IN_REDIS |= {f"json.{name}" for name in """arrappend arrindex arrinsert arrlen arrpop arrtrim clear debug debug|help debug|memory del forget get
     merge mget mset numincrby nummultby numpowby objkeys objlen resp set strappend strlen toggle type""".split()}
-NEWER_IN_REDIS |= {f"ft.{name}" for name in """del get mget _definition _restoreifnx dictadd dictdel dictdump
+NEWER_IN_REDIS |= {f"ft.{name}" for name in """del get mget _definition _restoreifnx dictadd dictdel dictdump drop _dropifx spellcheck
     _aliasaddifnx _aliasdelifx _alterifnx _createifnx _dropdocuments _dropindexifx _list aggregate
     aliasadd aliasdel aliaslist aliasupdate alter config create cursor dropindex explain explaincli hybrid info profile search sugadd
     sugdel sugget suglen syndump synupdate tagvals""".split()}
-NEWER_IN_REDIS |= {f"_ft.{name}" for name in "_aliasaddifnx _aliasdelifx _alterifnx _createifnx _dropindexifx _restoreifnx aliasupdate dictadd dictdel synupdate".split()}
+NEWER_IN_REDIS |= {f"_ft.{name}" for name in "_aliasaddifnx _aliasdelifx _alterifnx _createifnx _dropifx _dropindexifx _restoreifnx aliasupdate dictadd dictdel synupdate".split()}
 NEWER_IN_REDIS |= {f"{family}.{name}" for family, names in {
     "bf": "add card debug exists info insert loadchunk madd mexists reserve scandump",
     "cf": "add addnx compact count del exists info insert insertnx loadchunk mexists reserve scandump",

@@ -186,8 +186,8 @@ def test_input_beyond_a_limit_is_refused(server):
     run(server, "FT.CONFIG SET MAXEXPANSIONS 100000")
 
     assert all(map(is_error, replies)), replies
-    for option, line in {"TEMPORARY": "TEMPORARY 1 SCHEMA t TEXT", "GEOSHAPE": "SCHEMA t GEOSHAPE"}.items():
-        assert run(server, f"FT.CREATE j {line}") == f"ERR {option} is not supported"
+    for option in "EXPLAINSCORE", "FORMAT":
+        assert run(server, f"FT.AGGREGATE i * {option}") == f"ERR {option} is not supported"
 
 
 def test_random_commands_get_a_reply(server):

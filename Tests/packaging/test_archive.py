@@ -46,6 +46,7 @@ def test_it_has_the_licences_of_its_libraries(unpacked):
     names = {path.name for path in (unpacked / "licences").iterdir()}
 
     assert {
+        "libgeos-c1v5.txt",
         "libjemalloc2.txt",
         "libmicrohttpd12.txt",
         "libssl3.txt",

@@ -21,6 +21,7 @@ final class Catalog: Sendable {
     private struct State {
         var items: [[UInt8]: Item] = [:]
         var indexes: [Index] = []
+        var temporaryItems: [Item] = []
         var namesByAlias: [[UInt8]: [UInt8]] = [:]
         /// The items that could be shared, but are not.
         var local: [[UInt8]: Item] = [:]
@@ -32,6 +33,7 @@ final class Catalog: Sendable {
     let scheduler = Scheduler()
     let cursors = Cursors()
     private let graphs = SavedGraphs()
+    private let expiry = IndexExpiry()
     private let state = Mutex(State())
 
     init() {}
@@ -39,9 +41,15 @@ final class Catalog: Sendable {
     var definitions: Definitions { state.withLock { $0.items.mapValues(\.schema.definition) } }
     var indexes: [Index] { state.withLock { $0.indexes } }
 
+    private var temporaryItems: [Item] { state.withLock { $0.temporaryItems } }
+
+    /// Counts as a use of a temporary index.
+    ///
     /// - Parameter name: that of an index, or an alias.
     func item(named name: [UInt8]) -> Item? {
-        state.withLock { state in state.items[name] ?? state.namesByAlias[name].flatMap { state.items[$0] } }
+        let item = state.withLock { state in state.items[name] ?? state.namesByAlias[name].flatMap { state.items[$0] } }
+        item?.index.idleTimer?.renew()
+        return item
     }
 
     /// Puts definitions into force, and removes the indexes of all others. If it throws, nothing has changed.
@@ -53,6 +61,7 @@ final class Catalog: Sendable {
         state.withLock { state in
             state.items = items
             state.indexes = items.values.map(\.index)
+            state.temporaryItems = items.values.filter { $0.index.idleTimer != nil }
             state.local = items.filter { state.shared[$0.key] == nil && $0.value.schema.isWithinLimits }
             state.namesByAlias = Dictionary(aliases) { $0.lexicographicallyPrecedes($1) ? $0 : $1 }
         }
@@ -72,6 +81,7 @@ final class Catalog: Sendable {
         if let former, former.schema.definition == definition { return former }
         let schema = try Schema(definition)
         if let former, former.schema.definition.indexesLike(definition) {
+            former.index.idleTimer?.renew()
             return Item(schema: schema, index: former.index)
         }
         for (identity, encode) in former?.index.savedGraphs ?? [] { graphs.add(identity, encode) }
@@ -88,7 +98,7 @@ final class Catalog: Sendable {
     @discardableResult
     private func replace(withLocal local: Definitions, _ call: Call) -> [[UInt8]: String] {
         var (definitions, problems, present) = (local, [[UInt8]: String](), self.definitions)
-        for (name, encoded) in state.withLock({ $0.shared }) {
+        for (name, encoded) in state.withLock({ $0.shared }) where !name.starts(with: IdleVotes.namePrefix) {
             do {
                 definitions[name] = try encoded.map { encoded in
                     let definition = try Definition(encoded: encoded)
@@ -160,6 +170,7 @@ extension Catalog: FeatureState {
     func load(cache: [UInt8]) { if let graph = SavedGraph(cache) { graphs.add(graph.identity) { cache } } }
 
     func adopt(_ shared: SharedDefinitions, _ call: Call) -> [[UInt8]: String] {
+        expiry.removeKeys(ofExpired: temporaryItems, in: shared, call)
         // An entry disappears when the node leaves its cluster, or when the members forget a removal.
         state.withLock { $0.shared = shared }
         return replace(withLocal: definitions, call)
@@ -184,9 +195,11 @@ extension Catalog: FeatureState {
     }
 
     func tick(_ call: Call) {
-        let (executor, indexes) = (call.executor, indexes)
+        let executor = call.executor
         defer { for queue in [scheduler.queries, scheduler.maintenance] { queue.startThreads(executor) } }
         cursors.removeIdle(executor, scheduler.maintenance)
+        expiry.tick(temporaryItems, state.withLock { $0.shared }, executor)
+        let indexes = indexes
         guard !indexes.isEmpty || !graphs.all.isEmpty, !executor.core.isLoadingKeys else { return }
         if !graphs.all.isEmpty { graphs.keep(where: Set(indexes.flatMap(\.graphIdentities)).contains) }
         scheduler.startScans(of: self, executor)

@@ -18,7 +18,7 @@ final class Indexer: KeyChangeObserver {
             switch kind {
             case .written, .loaded, .fieldsExpired(isEmpty: false):
                 table.forEach(covering: key.bytes) { index in
-                    if let paths = keyspace.changedPaths, index.isUnaffected(by: paths, in: key) { return }
+                    if let paths = keyspace.changedPaths, index.keep(key, despite: paths) { return }
                     index.update(key, to: keyspace.storedEntry(of: key, in: 0), in: keyspace)
                 }
             case .deleted, .renamed, .expired, .evicted, .fieldsExpired(isEmpty: true):

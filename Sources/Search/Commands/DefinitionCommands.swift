@@ -64,9 +64,9 @@ enum DefinitionCommands {
         "<index> <group> [SKIPINITIALSCAN] <word>...",
         addSynonyms
     )
-    private static let dropping = ["ft.dropindex", "ft._dropindexifx", "_ft._dropindexifx"].map {
-        drop($0, isLenient: $0 != "ft.dropindex")
-    }
+    private static let dropping =
+        ["ft.dropindex", "ft._dropindexifx", "_ft._dropindexifx"].map { drop($0, isLenient: $0 != "ft.dropindex") }
+        + ["ft.drop", "ft._dropifx", "_ft._dropifx"].map { oldDrop($0, isLenient: $0 != "ft.drop") }
 
     /// - Parameter names: the one for clients, and those under which Redis sends the command to its replicas.
     private static func family(
@@ -118,6 +118,7 @@ enum DefinitionCommands {
     }
 
     static func apply(_ change: @escaping Change, _ call: Call) throws {
+        let change = call.executor.isReplaying ? change : checkingOptions(of: change, call)
         if let host = try sharingHost(call) { return share(change, call.catalog, host, DeferredReply(call)) }
         var definitions = call.catalog.definitions
         try change(&definitions)
@@ -125,6 +126,33 @@ enum DefinitionCommands {
         try call.catalog.replace(with: definitions, call)
         call.noteChange()
         call.reply.ok()
+    }
+
+    /// Lets a client's change fail if a member lacks one of its options, or if it lets the user delete foreign keys.
+    private static func checkingOptions(of change: @escaping Change, _ call: Call) -> Change {
+        // The newer options came with the same version as this capability.
+        let hasOldMember = call.executor.slotMap?.knowsTentativeCalls == false
+        let mayWrite = call.executor.keyFilter(writing: true)
+        return { definitions in
+            let former = definitions
+            try change(&definitions)
+            for (name, definition) in definitions where definition.hasNewerOptions {
+                guard !hasOldMember || former[name]?.hasNewerOptions == true else {
+                    throw SearchError(
+                        "ERR PHONETIC, GEOSHAPE, TEMPORARY and SVS-VAMANA need a newer Apus on all members"
+                    )
+                }
+                guard let mayWrite, definition.idleSeconds != nil, former[name] == nil else { continue }
+                // Only a pattern that leaves the end of a key open matches a random ending.
+                let ending = (0..<Int.random(in: 32...64)).map { _ in UInt8.random(in: 0 ... .max) }
+                guard definition.prefixes.allSatisfy({ $0.withBytes(mayWrite) && ($0 + ending).withBytes(mayWrite) })
+                else {
+                    throw SearchError(
+                        "NOPERM TEMPORARY needs the right to write all keys with the prefixes of the index"
+                    )
+                }
+            }
+        }
     }
 
     private static func share(
@@ -136,7 +164,9 @@ enum DefinitionCommands {
         let local = catalog.definitions
         host.share { shared in
             let former = local.filter { shared[$0.key] == nil }.merging(
-                shared.compactMapValues { try? $0.map(Definition.init(encoded:)) }
+                shared.filter { !$0.key.starts(with: IdleVotes.namePrefix) }.compactMapValues {
+                    try? $0.map(Definition.init(encoded:))
+                }
             ) { $1 }
             var (definitions, changes) = (former, SharedDefinitions())
             try change(&definitions)
@@ -248,18 +278,53 @@ enum DefinitionCommands {
             categories: ["search", "dangerous"],
             scope: .allValues,
             syntax: "<index> [DD]",
-            Command.reportingErrors { try drop($0, isLenient: isLenient || $0.executor.isReplaying) }
+            Command.reportingErrors { call in
+                let isLenient = isLenient || call.executor.isReplaying
+                let isTemporary = call.catalog.item(named: call.arguments[1].array)?.index.idleTimer != nil
+                try drop(
+                    call,
+                    deletesKeys: try deletesKeys(call, byDefault: isTemporary && !isLenient),
+                    isLenient: isLenient
+                )
+            }
         )
     }
 
-    private static func drop(_ call: Call, isLenient: Bool) throws {
+    private static func oldDrop(_ name: String, isLenient: Bool) -> Command {
+        Command(
+            name,
+            isLenient
+                ? "Like FT.DROP, but no error if the index is gone."
+                : "Removes an index, and without KEEPDOCS the keys of its documents.",
+            arity: .atLeast(2),
+            flags: .write,
+            traits: .changesDefinitions,
+            group: .search,
+            since: "1.0.0",
+            status: isLenient ? .system : .current,
+            complexity: "O(N) where N is the number of documents",
+            categories: ["search", "dangerous"],
+            scope: .allValues,
+            syntax: "<index> [KEEPDOCS]",
+            Command.reportingErrors { call in
+                let deletesKeys = try deletesKeys(call, byDefault: true)
+                try drop(call, deletesKeys: deletesKeys, isLenient: isLenient || call.executor.isReplaying)
+            }
+        )
+    }
+
+    private static func deletesKeys(_ call: Call, byDefault: Bool) throws -> Bool {
         var words = OptionReader(call, from: 2)
-        let deletesKeys = words.take("DD")
-        // Redis adds this word for its replicas, and sends them the removals of the keys.
-        _ = words.take("_FORCEKEEPDOCS")
-        // redis-py 5 sends an empty word in place of DD, and other clients KEEPDOCS.
-        if !deletesKeys, words.next?.isEmpty == true || words.next?.isWord("KEEPDOCS") == true { words.skip() }
+        let isWanted = words.take("DD")
+        // Redis adds the first word for its replicas, and sends them the removals of the keys.
+        let isUnwanted = words.take("_FORCEKEEPDOCS") || !isWanted && words.take("KEEPDOCS")
+        // redis-py 5 sends an empty word in place of an option.
+        if !isWanted, words.next?.isEmpty == true { words.skip() }
         guard words.isAtEnd else { throw words.unknownArgument }
+        return isWanted || byDefault && !isUnwanted
+    }
+
+    private static func drop(_ call: Call, deletesKeys: Bool, isLenient: Bool) throws {
         let given = call.arguments[1].array
         let change: Change = { definitions in
             if let name = definitions.name(of: given) {
@@ -268,8 +333,13 @@ enum DefinitionCommands {
                 throw SearchError.unknownIndex
             }
         }
-        guard deletesKeys, call.catalog.item(named: given) != nil else { return try apply(change, call) }
         let (host, catalog) = (try sharingHost(call), call.catalog)
+        guard deletesKeys, catalog.item(named: given) != nil else {
+            try apply(change, call)
+            // A replica of Apus 1.1 lacks FT.DROP.
+            if host == nil { call.propagate("FT.DROPINDEX", call.arguments[1]) }
+            return
+        }
         let deletion = Submission(
             type: DropDocumentsRequest.self,
             words: [Array(dropDocuments.name), given],

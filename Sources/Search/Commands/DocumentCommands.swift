@@ -39,7 +39,7 @@ enum DocumentCommands {
         }
     )
 
-    private static let delete = Command(
+    static let delete = Command(
         "ft.del",
         "Deletes a key that an index covers.",
         arity: .atLeast(3),

@@ -33,7 +33,7 @@ extension Call {
 
 enum SearchCommands {
     static let all = [
-        search, aggregate, hybrid, profile, information, tags, cursor, explain, explainInLines, list,
+        search, aggregate, hybrid, profile, information, tags, spelling, cursor, explain, explainInLines, list,
     ]
 
     private static func request(
@@ -129,6 +129,15 @@ enum SearchCommands {
         syntax: "<index> <field>"
     )
 
+    private static let spelling = request(
+        SpellingRequest.self,
+        "ft.spellcheck",
+        "Suggests words of an index or of dictionaries for the unknown words of a query.",
+        arity: .atLeast(3),
+        since: "1.4.0",
+        syntax: "<index> <query> [<option>...]"
+    )
+
     private static let cursor = Command(
         "ft.cursor",
         "Reads the next rows of an aggregation, or ends it.",
@@ -144,7 +153,8 @@ enum SearchCommands {
             var words = OptionReader(call, from: 1)
             let reads = words.take("READ")
             guard reads || words.take("DEL") else { throw SearchError("Unknown subcommand") }
-            words.skip()
+            // A temporary index is in use while its cursors are read.
+            _ = call.catalog.item(named: try words.word(for: "FT.CURSOR"))
             let id = try words.integer(for: "the cursor", in: 0...Int.max)
             let count = reads && words.take("COUNT") ? try words.integer(for: "COUNT", in: 1...Int(Int32.max)) : nil
             guard words.isAtEnd else { throw words.unknownArgument }

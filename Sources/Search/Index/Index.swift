@@ -14,6 +14,8 @@ internal import Synchronization
 final class Index: @unchecked Sendable {
     /// Its aliases and synonyms may be outdated.
     let schema: Schema
+    /// Nil unless the index is temporary.
+    let idleTimer: IdleTimer?
     /// Guards all that follows.
     private let lock = Mutex(())
     private let hasSlots: Bool
@@ -40,6 +42,7 @@ final class Index: @unchecked Sendable {
     /// - Parameter scans: whether keys may exist already.
     init(_ schema: Schema, hasSlots: Bool, scans: Bool, _ memory: MemoryBudget) {
         self.schema = schema
+        idleTimer = schema.definition.idleSeconds.map(IdleTimer.init)
         self.hasSlots = hasSlots
         self.memory = memory
         contents = Contents(schema, hasSlots: hasSlots)
@@ -78,9 +81,11 @@ final class Index: @unchecked Sendable {
 
     // MARK: Changes of keys
 
-    /// Whether the index has the document, and reads none of its changed members.
-    func isUnaffected(by paths: [MemberPath], in key: Key) -> Bool {
-        !schema.reads(anyOf: paths) && lock.withLock { _ in contents.contains(key.bytes) }
+    /// Keeps a document as it is if the index has it, and reads none of its changed members. Otherwise returns false.
+    func keep(_ key: Key, despite paths: [MemberPath]) -> Bool {
+        guard !schema.reads(anyOf: paths), lock.withLock({ _ in contents.contains(key.bytes) }) else { return false }
+        idleTimer?.renew()
+        return true
     }
 
     /// Reads a key of database 0 again, or removes it if `entry` is nil. The key must have one of the prefixes.
@@ -88,6 +93,7 @@ final class Index: @unchecked Sendable {
         // A scan that has not begun will find the key, and files are loaded faster without this work.
         guard lock.withLock({ _ in scan?.hasBegun != false }) else { return }
         let parsed = entry.flatMap { self.parsed($0, in: keyspace) }
+        if parsed != nil { idleTimer?.renew() }
         lock.withLock { _ in store(parsed, key: key, expiry: entry?.expiry, at: keyspace.now) }
     }
 

@@ -32,7 +32,6 @@ extension IndexFailure {
         }
         self.init(
             summary: "Invalid value for the \(field.typeName) field `\(field.name.shown)`",
-            field: field.name,
             reason: "Expected \(field.expectation(isJSON: schema.definition.isJSON)), but found \(found)"
         )
     }
@@ -67,6 +66,7 @@ extension Field {
         case .text: "a string"
         case .tag: "a string or a boolean"
         case .numeric: "a number"
+        case .shape: "a string with a POINT or a POLYGON"
         case .geo: "`longitude,latitude`"
         case .vector(let settings): isJSON ? "\(settings.dimension) numbers" : "\(settings.byteCount) bytes"
         }

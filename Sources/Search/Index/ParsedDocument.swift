@@ -13,6 +13,8 @@ struct ParsedDocument {
         case place(GeoPosition)
         /// The stored form of a vector.
         case record([UInt8])
+        /// The tail of a `ShapeTerm`.
+        case shape([UInt8])
         /// An array without values. The field is not missing.
         case nothing
     }
@@ -32,6 +34,7 @@ struct ParsedDocument {
     private(set) var isWanted = true
     /// Why the document cannot be indexed.
     private(set) var failure: IndexFailure?
+    private var shapeError: String?
 
     init(_ document: StoredDocument, _ schema: Schema) {
         language = schema.definition.language
@@ -43,7 +46,9 @@ struct ParsedDocument {
         }
         items.reserveCapacity(schema.fields.count)
         for number in schema.fields.indices where !addField(number, of: document, schema) {
-            failure = failure ?? IndexFailure(field: number, of: document, schema)
+            guard failure == nil else { continue }
+            failure = shapeError.map { IndexFailure($0) } ?? IndexFailure(field: number, of: document, schema)
+            failure?.field = schema.fields[number].name
         }
         if byteCount > Self.byteLimit {
             failure = IndexFailure("The text and tags have more than \(Self.byteLimit) bytes")
@@ -95,6 +100,15 @@ struct ParsedDocument {
             byteCount += text.count + 1
         case .numeric: item = parseDouble(text).map(Item.number)
         case .geo: item = GeoPosition(text.array).map(Item.place)
+        case .shape(let system):
+            do {
+                let tail = try ShapeTerm.tail(of: text, in: system)
+                item = .shape(tail)
+                byteCount += tail.count
+            } catch {
+                shapeError = "\(error)"
+                return false
+            }
         case .vector(let settings): item = settings.vector(of: text).map { .record(settings.measure.record(of: $0)) }
         }
         guard let item else { return false }
@@ -105,7 +119,8 @@ struct ParsedDocument {
     private mutating func add(_ content: JSONValue.Content, to field: Int, _ kind: Field.Kind) -> Bool {
         switch (content, kind) {
         case (.null, _): return true
-        case (.string(let string), .text), (.string(let string), .tag), (.string(let string), .geo):
+        case (.string(let string), .text), (.string(let string), .tag), (.string(let string), .geo),
+            (.string(let string), .shape):
             return string.withBytes { add($0, to: field, kind) }
         case (.boolean(let isTrue), .tag): return Array<UInt8>("\(isTrue)").withBytes { add($0, to: field, kind) }
         case (.number(let number), .numeric):

@@ -35,6 +35,8 @@ final class SegmentBuilder {
     private var terms = StringIndex()
     /// For each term; the stems are those in the language of the index.
     private var notes: [Int32] = []
+    /// The term for the sound of each word in a PHONETIC field; nil for a word without one.
+    private var sounds: [Int: Int?] = [:]
     private var occurrences: [Occurrence] = []
     private var tokenizer = Tokenizer()
     private var stemmers: [Stemmer] = []
@@ -86,6 +88,8 @@ final class SegmentBuilder {
                 columns.numbers[field].add(place.latitude, to: document)
                 columns.longitudes[field].add(place.longitude, to: document)
             case .record: columns.numbers[field].add(Double(labels.removeFirst()), to: document)
+            case .shape(let tail):
+                if !schema.fields[field].options.contains(.noIndex) { log(Term.shapes(of: field) + tail) }
             case .nothing: break
             }
         }
@@ -102,7 +106,8 @@ final class SegmentBuilder {
     private func add(_ text: [UInt8], to number: Int, in language: Language) {
         let (kind, options) = (schema.fields[number].kind, schema.fields[number].options)
         if options.contains(.sortable) {
-            (options.contains(.unnormalized) ? text : text.lowered).withBytes {
+            // Earlier versions have stored definitions for JSON without UNF.
+            (options.contains(.unnormalized) || schema.definition.isJSON ? text : text.lowered).withBytes {
                 columns.texts[number].add($0, to: count)
             }
         }
@@ -121,7 +126,7 @@ final class SegmentBuilder {
                 return add(tag: tags == nil ? all[...] : all[...].trimmed, to: number)
             }
             for tag in tags { add(tag: isCaseSensitive ? tag : Array(tag).lowered[...], to: number) }
-        case .numeric, .geo, .vector: break
+        case .numeric, .geo, .shape, .vector: break
         }
     }
 
@@ -133,6 +138,7 @@ final class SegmentBuilder {
     private func addWords(of text: Bytes, to field: Int, weight: Double, hasStems: Bool, _ language: Language) {
         let (ofWord, ofStem) = (UInt16(min(max(1, weight), 65_535)), UInt16(min(max(1, weight / 5), 65_535)))
         var length = Int(columns.facts[count].length)
+        let hasSounds = schema.masks[field] & schema.phoneticFields != 0
         tokenizer.begin(language)
         while tokenizer.next(in: text) != nil {
             let word = tokenizer.term.withBytes(intern)
@@ -141,6 +147,7 @@ final class SegmentBuilder {
             position &+= 1
             length += Int(ofWord)
             log(word, field: field, position: position, weight: ofWord)
+            if hasSounds, let sound = sound(of: word) { log(sound, field: field, position: position, weight: ofWord) }
             guard hasStems else { continue }
             let stem = language == schema.definition.language ? notes[word] : stem(of: tokenizer.term, in: language)
             if stem >= 0 { log(Int(stem), field: field, position: position, weight: ofStem) }
@@ -160,6 +167,15 @@ final class SegmentBuilder {
         guard let stem = term.withBytes({ stemmer?.stem(of: $0[1..<$0.count]) }), !stem.elementsEqual(term.dropFirst())
         else { return Note.noStem }
         return Int32(([Term.stem] + stem).withBytes(intern))
+    }
+
+    private func sound(of word: Int) -> Int? {
+        if let known = sounds[word] { return known }
+        let text = terms[word][1..<terms[word].count]
+        let code = text.count < Metaphone.shortestIndexedWord ? nil : Metaphone.code(of: text)
+        let sound = code.map { ([Term.sound] + $0).withBytes(intern) }
+        sounds[word] = .some(sound)
+        return sound
     }
 
     private func intern(_ term: Bytes) -> Int {
@@ -223,6 +239,7 @@ final class SegmentBuilder {
         terms = StringIndex()
         removed = []
         notes = []
+        sounds = [:]
         occurrences = []
         byteCount = 0
         return portion

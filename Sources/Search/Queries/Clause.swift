@@ -65,7 +65,7 @@ final class Clause {
         case .optional(let inner):
             parts = [try Clause(inner, setting)]
             estimate = 1 << 40
-        case .everything, .circle, .vectors: break
+        case .everything, .circle, .shape, .vectors: break
         }
     }
 
@@ -123,6 +123,7 @@ final class Clause {
         case .terms: return try matchTerms(candidates, count: count)
         case .numbers(let field, let range): return try matchNumbers(candidates, segment.columns.numbers[field], range)
         case .circle(let field, let center, let metres): return try matchPlaces(candidates, field, center, metres)
+        case .shape(let query): return try query.match(candidates, count: count, in: segment, budget)
         case .vectors(let vectorClause):
             var found = candidates.emptied
             for document in ranges(vectorClause) where candidates.contains(document) { found.insert(document) }

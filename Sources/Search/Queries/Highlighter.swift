@@ -91,6 +91,11 @@ struct Highlighter {
             guard !schema.isStopWord(term.dropFirst()) else { return false }
             if (exact[term] ?? 0) & mask != 0 { return true }
             return term.withBytes { bytes in
+                if mask & schema.phoneticFields != 0, term.count > Metaphone.shortestIndexedWord,
+                    let code = Metaphone.code(of: bytes[1..<bytes.count]), (exact[[Term.sound] + code] ?? 0) & mask != 0
+                {
+                    return true
+                }
                 let stem = term.count > 4 ? stemmer.stem(of: bytes[1..<bytes.count]) : nil
                 return (stem.flatMap { exact[[Term.stem] + $0] } ?? 0) & mask != 0
                     || patterns.contains {

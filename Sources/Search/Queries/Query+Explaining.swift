@@ -33,6 +33,7 @@ extension Query {
             return ["NUMERIC {\(text(range.lowerBound)) <= \(name(field)) <= \(text(range.upperBound))}"]
         case .circle(let field, let center, let metres):
             return ["GEO \(name(field)):{\(text(center.longitude)),\(text(center.latitude)) --> \(text(metres)) m}"]
+        case .shape(let query): return ["GEOSHAPE {\(name(query.field)) \(query.relation.rawValue)}"]
         case .vectors(let vectorClause):
             return ["VECTOR {within a range of \(name(vectorClauses[vectorClause].field))}"]
         case .all(let parts, let proximity):
@@ -45,7 +46,7 @@ extension Query {
     }
 
     private func line(of term: [UInt8], _ fields: FieldMask, _ schema: Schema) -> String {
-        guard term[0] == Term.word || term[0] == Term.stem else {
+        guard term[0] == Term.word || term[0] == Term.stem || term[0] == Term.sound else {
             let (field, rest) = (Int(term[1]) << 8 | Int(term[2]), Array(term.dropFirst(3)))
             let name = schema.fields[field].name.shown
             return term == Term.missing(field)
@@ -53,7 +54,6 @@ extension Query {
         }
         let names = zip(schema.fields, schema.masks).filter { $1 & fields != 0 }.map(\.0.name.shown)
         let scope = names.count == schema.masks.count { $0 != 0 } ? "" : "@\(names.joined(separator: "|")):"
-        let word = Array(term.dropFirst()).shown
-        return scope + (term[0] == Term.stem ? "+\(word)(expanded)" : word)
+        return scope + Term.shown(word: term) + (term[0] == Term.word ? "" : "(expanded)")
     }
 }

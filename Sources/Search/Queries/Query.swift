@@ -22,6 +22,7 @@ indirect enum Condition {
     case terms(Terms)
     case numbers(field: Int, ClosedRange<Double>)
     case circle(field: Int, center: GeoPosition, metres: Double)
+    case shape(ShapeQuery)
     case vectors(vectorClause: Int)
     case all([Condition], Proximity?)
     case any([Condition])
@@ -36,7 +37,7 @@ indirect enum Condition {
         case .terms(let terms): if terms.areWords { body(terms) }
         case .all(let parts, _), .any(let parts): for part in parts { part.forEachWord(body) }
         case .optional(let part), .weighted(let part, _): part.forEachWord(body)
-        case .everything, .nothing, .numbers, .circle, .vectors, .not: break
+        case .everything, .nothing, .numbers, .circle, .shape, .vectors, .not: break
         }
     }
 
@@ -101,8 +102,10 @@ extension VectorClause {
     mutating func set(_ option: String, to value: [UInt8]) throws {
         switch option {
         case "AS", "YIELD_DISTANCE_AS": name = value
-        case "EF_RUNTIME": efRuntime = try value.integer(for: option, in: VectorSettings.parameterRange)
-        case "EPSILON", "BATCH_SIZE", "SHARD_K_RATIO": _ = try value.number(for: option)
+        case "EF_RUNTIME", "SEARCH_WINDOW_SIZE":
+            efRuntime = try value.integer(for: option, in: VectorSettings.parameterRange)
+        case "EPSILON", "BATCH_SIZE", "SHARD_K_RATIO", "SEARCH_BUFFER_CAPACITY": _ = try value.number(for: option)
+        case "USE_SEARCH_HISTORY" where ["ON", "OFF", "AUTO", "DEFAULT"].contains(value.keyword): break
         case "HYBRID_POLICY" where value.isWord("ADHOC_BF") || value.isWord("BATCHES"): break
         default: throw SearchError.unsupported("The option \(option) \(value.shown) of a vector query")
         }

@@ -41,8 +41,8 @@ struct QueryOptions {
         case "INORDER": proximity = Proximity(slop: proximity?.slop, isOrdered: true)
         // The total is always exact.
         case "WITHCOUNT", "WITHOUTCOUNT": break
-        // Words always stand for their stems and synonyms, too.
-        case "EXPANDER" where words.take("SYNONYM") || words.take("SBSTEM"): break
+        // Words always stand for their stems, synonyms and sounds, too.
+        case "EXPANDER" where words.take("SYNONYM") || words.take("SBSTEM") || words.take("PHONETIC"): break
         case "EXPLAINSCORE", "EXPANDER", "FORMAT", "BM25STD_TANH_FACTOR": throw SearchError.unsupported(option)
         default: return false
         }

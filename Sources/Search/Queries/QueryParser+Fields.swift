@@ -1,4 +1,4 @@
-// Parses the conditions on one field: tags, numbers, places and vectors.
+// Parses the conditions on one field: tags, numbers, places, shapes and vectors.
 
 internal import ApusCommands
 internal import ApusScatterGather
@@ -145,6 +145,7 @@ extension QueryParser {
             try cursor.expect("]")
             return .vectors(vectorClause: vectorClauses.count - 1)
         }
+        if !isOldDialect, let shape = try shape(of: name) { return shape }
         var words: [[UInt8]] = []
         while words.count < 4, !cursor.take("]") {
             words.append(try bound())
@@ -158,6 +159,26 @@ extension QueryParser {
             return try .circle(field: try field(name, "GEO"), words)
         default: throw cursor.failure("a range has two numbers, and a circle three and a unit")
         }
+    }
+
+    /// Reads a relation and a parameter, if they follow.
+    private mutating func shape(of name: [UInt8]) throws -> Condition? {
+        cursor.skipSpaces()
+        guard !cursor[0].isDigit else { return nil }
+        var ahead = cursor
+        guard let relation = Geometry.Relation(rawValue: ahead.word().keyword) else { return nil }
+        cursor = ahead
+        try cursor.expect("$")
+        let text = try cursor.parameter()
+        try cursor.expect("]")
+        guard let number = try field(name, "GEOSHAPE"), let system = schema.fields[number].coordinateSystem else {
+            return .nothing
+        }
+        let query = try ShapeQuery(field: number, relation, text: text, in: system)
+        // One parameter can serve many conditions.
+        shapePointCount += max(query.pointCount, text.count / 64)
+        guard shapePointCount <= 2 * Shape.pointLimit else { throw cursor.failure("its shapes have too many points") }
+        return .shape(query)
     }
 
     // MARK: Vectors

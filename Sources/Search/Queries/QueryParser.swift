@@ -11,6 +11,7 @@ struct QueryParser {
     let schema: Schema
     let options: QueryOptions
     var vectorClauses: [VectorClause] = []
+    var shapePointCount = 0
     /// The TEXT fields of the words at the cursor.
     var fields: FieldMask
     private var stemmer: Stemmer?
@@ -170,11 +171,11 @@ struct QueryParser {
         return words(like: Pattern([Term.word], near: word, distance: distance))
     }
 
-    /// A word matches itself, its synonyms, and the words with the same stem.
+    /// A word matches itself, its synonyms, and the words with the same stem or sound.
     private mutating func plain(_ word: [UInt8]) throws -> Condition? {
         guard !word.isEmpty else { return try emptyText() }
         if options.language.usesPairs, word.withBytes(\.characters).contains(where: \.isIdeograph) {
-            return try phrase(word)
+            return try run(word)
         }
         guard !options.usesStopWords || !schema.isStopWord(word[...]) else { return nil }
         var terms = Terms(exact: [([Term.word] + word, fields)], areWords: true)
@@ -185,6 +186,9 @@ struct QueryParser {
             terms.exact.append(([Term.stem] + stem, stemmed))
             if stem != word { terms.exact.append(([Term.word] + stem, stemmed)) }
         }
+        if fields & schema.phoneticFields != 0, let code = word.withBytes(Metaphone.code) {
+            terms.exact.append(([Term.sound] + code, fields & schema.phoneticFields))
+        }
         for other in schema.synonyms(of: word) {
             try cursor.countPart()
             terms.exact.append(([Term.word] + other, fields))
@@ -192,21 +196,23 @@ struct QueryParser {
         return .terms(terms)
     }
 
-    private mutating func phrase(_ text: [UInt8]) throws -> Condition? {
+    mutating func phrase(_ text: [UInt8]) throws -> Condition? {
         guard !text.isEmpty else { return try emptyText() }
         var parts: [Condition] = []
         for word in Tokenizer.words(of: text, in: options.language) where !schema.isStopWord(word[...]) {
-            try cursor.countPart()
-            let characters = options.language.usesPairs ? word.withBytes(\.characters) : []
-            // The index has one ideograph alone only where it has no neighbour.
-            let isInPair = characters.count == 1 && characters[0].isIdeograph
-            parts.append(
-                isInPair
-                    ? words(like: Pattern([Term.word], word, isOpenBefore: true, isOpenAfter: true))
-                    : .terms(Terms(exact: [([Term.word] + word, fields)], areWords: true))
-            )
+            parts.append(try exactly(word))
         }
         return parts.count > 1 ? .all(parts, .phrase) : parts.first
+    }
+
+    /// Matches a word of the tokenizer, without stems and synonyms.
+    mutating func exactly(_ word: [UInt8]) throws -> Condition {
+        try cursor.countPart()
+        let characters = options.language.usesPairs ? word.withBytes(\.characters) : []
+        // The index has one ideograph alone only where it has no neighbour.
+        return characters.count == 1 && characters[0].isIdeograph
+            ? words(like: Pattern([Term.word], word, isOpenBefore: true, isOpenAfter: true))
+            : .terms(Terms(exact: [([Term.word] + word, fields)], areWords: true))
     }
 
     private func emptyText() throws -> Condition {
@@ -238,7 +244,7 @@ struct QueryParser {
             case ("INORDER", .all(let parts, let former)):
                 condition = .all(parts, Proximity(slop: former?.slop, isOrdered: value.isWord("TRUE")))
             case ("SLOP", _), ("INORDER", _): break  // One word is always near to itself.
-            case ("PHONETIC", _) where value.isWord("FALSE"): break
+            case ("PHONETIC", _): condition = try applying(phonetic: value, to: condition)
             case (_, .vectors(let vectorClause)): try vectorClauses[vectorClause].set(name, to: value)
             default: throw SearchError.unsupported("The attribute $\(name.lowercased())")
             }

@@ -49,7 +49,7 @@ struct Ranker {
             group = groups.count - 1
         case .weighted(_, let factor): weight = Scoring.weight(weight, times: factor)
         case .not: return true
-        case .all, .any, .optional, .terms, .nothing, .numbers, .circle, .vectors: break
+        case .all, .any, .optional, .terms, .nothing, .numbers, .circle, .shape, .vectors: break
         }
         return clause.parts.allSatisfy { addWords(of: $0, weight: weight, group: group) }
     }

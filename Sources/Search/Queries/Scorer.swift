@@ -24,7 +24,7 @@ enum Scorer: String, CaseIterable {
     var usesWords: Bool { self != .documentScore && self != .hamming }
     var usesStatistics: Bool { usesWords && self != .dismax }
     /// Whether words that are far from each other lower the score.
-    fileprivate var usesDistances: Bool { self == .tfidf || self == .tfidfByLength || self == .olderBM25 }
+    var usesDistances: Bool { self == .tfidf || self == .tfidfByLength || self == .olderBM25 }
 }
 
 /// The counts from which the weight of a word follows. They cover only the documents that the user may see.
@@ -135,7 +135,7 @@ struct Scoring {
             for part in clause.parts { try add(part, weight: weight, among: active, ranks, to: &scores) }
         case .weighted(_, let factor):
             try add(clause.parts[0], weight: Self.weight(weight, times: factor), among: active, ranks, to: &scores)
-        case .nothing, .numbers, .circle, .vectors, .not: break
+        case .nothing, .numbers, .circle, .shape, .vectors, .not: break
         }
     }
 
@@ -149,7 +149,7 @@ struct Scoring {
         try budget.spend(60 + 2 * min(word.count, 12 * count + active.work))
         let (having, all, meanLength) = counts(of: word)
         let bm25 = BM25(weight: weight, having: having, among: all, meanLength: meanLength)
-        let rarity = weight * log2(1 + (all + 1) / having).rounded(.down)
+        let rarity = weight * Self.rarity(having: having, among: all)
         word.forEach(among: active, estimate: count) { posting in
             let (document, frequency) = (posting.document, Double(posting.frequency))
             let score =
@@ -164,12 +164,15 @@ struct Scoring {
         }
     }
 
+    /// The inverse document frequency of TFIDF and BM25.
+    static func rarity(having: Double, among all: Double) -> Double { log2(1 + (all + 1) / having).rounded(.down) }
+
     func bm25(of word: Clause.Occurrences, weight: Double) -> BM25 {
         let (having, all, meanLength) = counts(of: word)
         return BM25(weight: weight, having: having, among: all, meanLength: meanLength)
     }
 
-    private func counts(of word: Clause.Occurrences) -> (having: Double, all: Double, meanLength: Double) {
+    func counts(of word: Clause.Occurrences) -> (having: Double, all: Double, meanLength: Double) {
         // Documents may have come since the shards were asked for their counts.
         let having = Double(max(1, statistics.frequencies[segment.terms[word.term].array] ?? 1))
         let all = max(having, Double(statistics.documentCount))
@@ -177,7 +180,7 @@ struct Scoring {
     }
 
     /// The root of the summed squares of the least distances between neighbouring parts, as a whole number.
-    private func spread(of root: Clause, in document: Int, _ lists: inout (last: [Int], next: [Int])) throws -> Double {
+    func spread(of root: Clause, in document: Int, _ lists: inout (last: [Int], next: [Int])) throws -> Double {
         if case .weighted = root.condition { return try spread(of: root.parts[0], in: document, &lists) }
         guard root.parts.count > 1 else { return 1 }
         var sum = 0.0

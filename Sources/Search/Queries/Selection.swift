@@ -117,6 +117,10 @@ struct Selection {
         }
     }
 
+    func explanation(of hit: Hit) throws -> Value? {
+        try scorings.dropFirst(hit.address.portion).first?.explanation(of: hit.address.document, score: hit.score)
+    }
+
     /// Visits the hits in the order in which their documents were written.
     @inline(__always)
     func forEach(_ body: (Hit) throws -> Void) throws { for place in matches.indices { try forEach(in: place, body) } }

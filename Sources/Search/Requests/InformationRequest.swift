@@ -134,6 +134,17 @@ struct InformationRequest: IndexRequest {
         return facts.compactMap { name, fact in fact.map { (name, $0) } }
     }
 
+    private static func facts(of vamana: VamanaSettings) -> [(String, Fact)] {
+        let facts: [(String, Fact?)] = [
+            ("graph_max_degree", .integer(vamana.degree)),
+            ("construction_window_size", .integer(vamana.constructionWindow)),
+            ("compression", .word(vamana.compression.name)),
+            ("training_threshold", vamana.trainingThreshold.map(Fact.integer)),
+            ("reduced_dim", vamana.reducedDimension.map(Fact.integer)),
+        ]
+        return facts.compactMap { name, fact in fact.map { (name, $0) } }
+    }
+
     private static func fact(of field: Field, version: UInt8) -> Fact {
         var facts: [(String, Fact)] = [
             ("identifier", .text(field.identifier)), ("attribute", .text(field.name)), ("type", .word(field.typeName)),
@@ -144,9 +155,12 @@ struct InformationRequest: IndexRequest {
         case .vector(let settings):
             facts += [("algorithm", .word(settings.algorithmName)), ("data_type", .word(settings.element.name))]
             facts += [("dim", .integer(settings.dimension)), ("distance_metric", .word(settings.metric.name))]
-            if let graph = settings.graph {
+            if let vamana = settings.vamana {
+                facts += Self.facts(of: vamana)
+            } else if let graph = settings.graph {
                 facts += [("M", .integer(graph.linkCount)), ("ef_construction", .integer(graph.efConstruction))]
             }
+        case .shape(let system): facts.append(("coord_system", .word(system.name)))
         case .numeric, .geo: break
         }
         let flags = field.flags.map(Fact.word)

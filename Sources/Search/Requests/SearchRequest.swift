@@ -14,6 +14,7 @@ struct SearchRequest: IndexRequest {
         var returned: [(property: [UInt8], name: [UInt8])]?
         var hasContent = true
         var showsScores = false
+        var explainsScores = false
         var showsPayloads = false
         var showsSortKeys = false
         var keys: [[UInt8]]?
@@ -54,8 +55,13 @@ struct SearchRequest: IndexRequest {
         try addOrder(&plan, &subquery, schema)
         if options.showsPayloads { plan.sources.add(.payload, for: Column.payload) }
         if options.hasContent, options.count > 0 { try addContent(&plan, query, schema) }
+        if options.explainsScores { plan.sources.add(.explanation, for: explanationColumn(query)) }
         plan.subqueries = [subquery]
         self.plan = plan
+    }
+
+    private func explanationColumn(_ query: Query) -> Int {
+        Column.firstDistance + query.vectorClauses.count + columns.count
     }
 
     private static func options(_ words: inout OptionReader, _ setting: RequestSetting) throws -> Options {
@@ -72,6 +78,7 @@ struct SearchRequest: IndexRequest {
             switch word.keyword {
             case "NOCONTENT": options.hasContent = false
             case "WITHSCORES": options.showsScores = true
+            case "EXPLAINSCORE": options.explainsScores = true
             case "WITHPAYLOADS": options.showsPayloads = true
             case "WITHSORTKEYS": options.showsSortKeys = true
             case "LIMIT": (options.offset, options.count) = try PipelineBuilder.limit(&words)
@@ -108,6 +115,9 @@ struct SearchRequest: IndexRequest {
             !options.highlighter.isWanted || schema.definition.options.isDisjoint(with: [.noOffsets, .noHighlighting])
         else {
             throw SearchError("Cannot use highlight/summarize because the index has NOOFFSETS or NOHL")
+        }
+        guard options.showsScores || !options.explainsScores else {
+            throw SearchError("EXPLAINSCORE must be accompanied with WITHSCORES")
         }
         if options.returned?.isEmpty == true { options.hasContent = false }
         return options
@@ -186,7 +196,14 @@ struct SearchRequest: IndexRequest {
         table.write(to: reply, width: 1 + extras.count { $0 }) { row in
             reply.label("id")
             reply.bulk(row.key)
-            if options.showsScores {
+            if options.explainsScores, let query = plan?.subqueries[0].query {
+                reply.label("score")
+                row[explanationColumn(query)].write(
+                    explaining: row[Column.score].number ?? 0,
+                    greatest: greatest,
+                    to: reply
+                )
+            } else if options.showsScores {
                 reply.label("score")
                 reply.double((row[Column.score].number ?? 0) / (greatest > 0 ? greatest : 1))
             }

@@ -65,7 +65,7 @@ struct RowMaker {
             guard hasFilter else { return try add(laterKey: selection.snapshot.key(at: hit.address)) }
         }
         try context.budget.spend(50 + 15 * width)
-        batch.append(selection.row(of: hit, width: width, from: indexed))
+        batch.append(try selection.row(of: hit, width: width, from: indexed))
         // The first batches are small, because a LIMIT may need no more.
         if batch.count >= (sink.isFull ? batchLength : min(batchLength, sink.missingCount)) { try flush() }
     }
@@ -96,7 +96,7 @@ struct RowMaker {
 
 extension Selection {
     /// Returns a row with the values that the index has.
-    func row(of hit: Hit, width: Int, from sources: [(column: Int, source: Source)]) -> Row {
+    func row(of hit: Hit, width: Int, from sources: [(column: Int, source: Source)]) throws -> Row {
         let (segment, document) = (snapshot.portions[hit.address.portion].segment, hit.address.document)
         var row = Row(key: segment.keys[document].array, values: Array(repeating: .missing, count: width))
         for (column, source) in sources {
@@ -104,6 +104,7 @@ extension Selection {
                 switch source {
                 case .key: .text(row.key)
                 case .score: .number(hit.score)
+                case .explanation: try explanation(of: hit)
                 // The subquery for the text of a hybrid query has no vector clause.
                 case .distance(let vectorClause):
                     distances.dropFirst(vectorClause).first?[hit.address].map(Value.number)

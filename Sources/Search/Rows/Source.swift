@@ -5,6 +5,8 @@ internal import ApusProtocol
 enum Source {
     case key
     case score
+    /// EXPLAINSCORE.
+    case explanation
     case distance(vectorClause: Int)
     case number(field: Int)
     case sortableText(field: Int)

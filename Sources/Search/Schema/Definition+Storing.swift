@@ -1,11 +1,13 @@
 // The form of definitions in RDB files, which is that of Redis's module type `ft_index0`, and in the shared state.
 //
-// Apus writes version 23 (Redis Stack 7.4), and reads 23 to 27 (Redis 8.10). "Text" is a string that ends with a zero.
+// Apus writes version 23 (Redis Stack 7.4), or 25 (Redis 8.2) if an index has SVS-VAMANA. It reads 23 to 27 (Redis 8.10).
+// "Text" is a string that ends with a zero.
 //
 //     name, flags, fields, HASH or JSON, prefixes, filter?, language field?, score field?, payload field?, score,
 //     language, [INDEXALL], [stop words], [synonyms], timeout, aliases
 //
-// A shared entry is one byte with the version, and one definition.
+// A shared entry is one byte with the version, and one definition. Apus 1.1 would read an entry with newer options,
+// but drop those. So 128 is added to the version of such an entry, which that version refuses.
 
 internal import ApusJSON
 internal import ApusPersistence
@@ -15,7 +17,9 @@ internal import ApusVectorSets
 
 extension Definition {
     static let moduleName = "ft_index0"
-    private static let version = 23
+    private static let markOfNewerOptions: UInt8 = 128
+
+    private var leastVersion: Int { fields.contains { $0.vector?.vamana != nil } ? 25 : 23 }
 
     private enum Flag {
         /// These bits are set for the options that were not given.
@@ -23,18 +27,20 @@ extension Definition {
         static let stopWords = 8
         static let synonyms = 0x100
         static let temporary = 0x200
+        static let hasPhonetic = 0x400
         static let skipsScan = 0x1000
         static let hasAlias = 0x4000
         static let hasVector = 0x8000
         static let hasSuffixTrie = 0x1_0000
+        static let hasShape = 0x4_0000
         static let hasNonEmpty = 0x8_0000
     }
 
     static func moduleData(of definitions: [Definition]) -> ModuleData {
-        var writer = Writer()
+        var writer = Writer(version: definitions.map(\.leastVersion).max() ?? 23)
         writer.write(definitions.count)
         for definition in definitions { definition.write(to: &writer) }
-        return ModuleData(name: moduleName, encoding: version, fields: writer.encoder.bytes)
+        return ModuleData(name: moduleName, encoding: writer.version, fields: writer.encoder.bytes)
     }
 
     /// Returns the definitions, and for each one that needs what Apus lacks, the reason.
@@ -55,13 +61,14 @@ extension Definition {
     }
 
     var encoded: [UInt8] {
-        var writer = Writer()
+        var writer = Writer(version: leastVersion)
         write(to: &writer)
-        return [UInt8(Self.version)] + writer.encoder.bytes
+        return [UInt8(writer.version) | (hasNewerOptions ? Self.markOfNewerOptions : 0)] + writer.encoder.bytes
     }
 
     init(encoded: [UInt8]) throws {
-        self = try Array(encoded.dropFirst()).withBytes { try Definition(fields: $0, version: Int(encoded.first ?? 0)) }
+        let version = Int((encoded.first ?? 0) & ~Self.markOfNewerOptions)
+        self = try Array(encoded.dropFirst()).withBytes { try Definition(fields: $0, version: version) }
     }
 
     init(fields: Bytes, version: Int) throws {
@@ -73,6 +80,7 @@ extension Definition {
     // MARK: Writing
 
     private struct Writer {
+        let version: Int
         var encoder = RDBEncoder(compresses: false)
 
         mutating func write(_ numbers: Int...) {
@@ -96,8 +104,11 @@ extension Definition {
     }
 
     private var flags: Int {
-        let facts = [
+        let facts: [(Int, Bool)] = [
             (Flag.stopWords, stopWords != nil), (Flag.synonyms, !synonyms.isEmpty), (Flag.skipsScan, skipsInitialScan),
+            (Flag.temporary, idleSeconds != nil),
+            (Flag.hasPhonetic, fields.contains { $0.options.contains(.phonetic) }),
+            (Flag.hasShape, fields.contains { $0.coordinateSystem != nil }),
             (Flag.hasAlias, fields.contains { $0.name != $0.identifier }),
             (Flag.hasVector, fields.contains { $0.vector != nil }),
             (Flag.hasSuffixTrie, fields.contains { $0.options.contains(.suffixTrie) }),
@@ -120,6 +131,7 @@ extension Definition {
         for text in [filter, languageField, scoreField, payloadField] { writer.write(optional: text) }
         writer.encoder.write(moduleDouble: score)
         writer.write(language.number)
+        if writer.version >= 24 { writer.write(0) }
         if let stopWords {
             writer.write(stopWords.count)
             for word in stopWords { writer.write(string: word) }
@@ -129,7 +141,7 @@ extension Definition {
             writer.write(text: word)
             writer.write(texts: groups)
         }
-        writer.write(-1000)  // Redis writes this timeout for an index that is not temporary.
+        writer.write(1000 * (idleSeconds ?? -1))  // Redis writes −1000 for an index that is not temporary.
         writer.write(texts: aliases)
     }
 
@@ -152,18 +164,34 @@ extension Definition {
             writer.write(string: [separator ?? 0])
         case .vector(let settings):
             writeHead(type: 16)
-            writer.write(settings.byteCount)
-            if settings.graph == nil { writer.write(0) } else { writer.write(2, 1, 0) }
             let isMultiple = isJSON && field.identifier.withBytes(JSONPath.init)?.isSingular == false
-            writer.write(
-                settings.element.rawValue,
-                settings.dimension,
-                settings.metric.rawValue,
-                isMultiple ? 1 : 0,
-                1024
-            )
-            guard let graph = settings.graph else { return writer.write(1024) }
+            write(settings, isMultiple: isMultiple, to: &writer)
+        case .shape(let system):
+            writeHead(type: 32)
+            writer.write(system.rawValue)
+        }
+    }
+
+    private func write(_ settings: VectorSettings, isMultiple: Bool, to writer: inout Writer) {
+        writer.write(settings.byteCount)
+        if let vamana = settings.vamana {
+            writer.write(2, 3, vamana.trainingThreshold ?? VamanaSettings.thresholds.lowerBound)
+        } else if settings.graph != nil {
+            writer.write(2, 1, 0)
+        } else {
+            writer.write(0)
+        }
+        writer.write(settings.element.rawValue, settings.dimension, settings.metric.rawValue, isMultiple ? 1 : 0)
+        if writer.version < 25 { writer.write(1024) }
+        if let vamana = settings.vamana {
+            writer.write(vamana.compression.rawValue, vamana.degree, vamana.constructionWindow)
+            writer.write(vamana.reducedDimension ?? 0, vamana.searchWindow)
+            writer.encoder.write(moduleDouble: vamana.epsilon)
+        } else if let graph = settings.graph {
             writer.write(graph.linkCount, graph.efConstruction, graph.efRuntime)
+            if writer.version >= 25 { writer.encoder.write(moduleDouble: 0.01) }
+        } else if writer.version < 25 {
+            writer.write(1024)
         }
     }
 
@@ -216,8 +244,9 @@ extension Definition {
             let name = try text()
             let (identifier, type, options) = (try optionalText() ?? name, try number(), try number())
             try skip(1)
-            if options & 8 != 0 { lacking = "PHONETIC" }
-            let known = Field.Options.names.reduce(0) { $0 | $1.option.rawValue }
+            let known = Field.Options.names.reduce(type == 1 ? Field.Options.phonetic.rawValue : 0) {
+                $0 | $1.option.rawValue
+            }
             return Field(
                 name: name,
                 identifier: identifier,
@@ -237,26 +266,23 @@ extension Definition {
                 let (flags, separator) = (try number(), try string().first)
                 return .tag(separator: separator == 0 ? nil : separator, isCaseSensitive: flags & 1 != 0)
             case 16: return .vector(try vectorSettings())
-            case 32:
-                try skip(1)
-                lacking = "GEOSHAPE"
-                return .geo
+            case 32: return .shape(try known("the coordinate system", CoordinateSystem.init(rawValue:)) ?? .flat)
             default: throw SearchError.malformedIndex
             }
         }
 
         private mutating func vectorSettings() throws -> VectorSettings {
             try skip(1)
-            var algorithm = try number()
+            var (algorithm, threshold) = (try number(), 0)
             if algorithm == 2 {
                 algorithm = try number()
-                try skip(1)
+                threshold = Int(clamping: try decoder.readModuleNumber())
             }
             let element = try known("the type of vectors", VectorSettings.Element.init(rawValue:)) ?? .float32
             let dimension = try known("the dimension") { VectorSettings.dimensions.contains($0) ? $0 : nil } ?? 1
             let metric = try known("the metric", VectorMeasure.Metric.init(rawValue:)) ?? .allCases[0]
             try skip(version < 25 ? 2 : 1)
-            var graph: VectorSettings.Graph?
+            var (graph, vamana): (VectorSettings.Graph?, VamanaSettings?) = (nil, nil)
             switch algorithm {
             case 0: try skip(version < 25 ? 1 : 0)
             case 1:
@@ -266,12 +292,30 @@ extension Definition {
                 graph = .init(linkCount: numbers[0], efConstruction: numbers[1], efRuntime: numbers[2])
                 if version >= 25 { _ = try double() }
                 try skip(version >= 27 ? 1 : 0)
-            default:
-                try skip(5)
-                _ = try double()
-                lacking = "SVS-VAMANA"
+            case 3:
+                vamana = try vamanaSettings(threshold: threshold).completed(dimension: dimension)
+                graph = vamana?.graph
+            default: throw SearchError.malformedIndex
             }
-            return VectorSettings(element: element, dimension: dimension, metric: metric, graph: graph)
+            return VectorSettings(element: element, dimension: dimension, metric: metric, graph: graph, vamana: vamana)
+        }
+
+        /// A zero stands for the default.
+        private mutating func vamanaSettings(threshold: Int) throws -> VamanaSettings {
+            func parameter() throws -> Int? {
+                let value = min(try number(in: 0 ... .max), VectorSettings.parameterRange.upperBound)
+                return value == 0 ? nil : value
+            }
+            var settings = VamanaSettings()
+            settings.trainingThreshold = VamanaSettings.thresholds.contains(threshold) ? threshold : nil
+            settings.compression =
+                try known("the compression", VamanaSettings.Compression.init(rawValue:)) ?? .uncompressed
+            settings.degree = try parameter() ?? settings.degree
+            settings.constructionWindow = try parameter() ?? settings.constructionWindow
+            settings.reducedDimension = try parameter()
+            settings.searchWindow = try parameter() ?? settings.searchWindow
+            if case let epsilon = try double(), epsilon >= 0, epsilon.isFinite { settings.epsilon = epsilon }
+            return settings
         }
     }
 
@@ -280,7 +324,6 @@ extension Definition {
         let flags = try reader.number()
         options = Options(rawValue: (flags ^ Flag.inverted) & Options.names.reduce(0) { $0 | $1.option.rawValue })
         skipsInitialScan = flags & Flag.skipsScan != 0
-        if flags & Flag.temporary != 0 { reader.lacking = "TEMPORARY" }
         fields = try reader.list { try $0.field() }
         if fields.count(where: \.isText) > 32 { options.insert(.manyTextFields) }
         isJSON = try reader.text().isWord("JSON")
@@ -297,7 +340,8 @@ extension Definition {
             let pairs = try reader.list { (try $0.text(), try $0.list { try $0.text() }) }
             synonyms = Dictionary(pairs) { $1 }
         }
-        try reader.skip(1)
+        let milliseconds = Int(clamping: try reader.decoder.readModuleNumber())
+        if flags & Flag.temporary != 0 { idleSeconds = min(milliseconds / 1000, Self.greatestIdleSeconds) }
         aliases = try reader.list { try $0.text() }
     }
 }

@@ -21,6 +21,8 @@ struct Definition: Equatable {
         ]
     }
 
+    static let greatestIdleSeconds = 1_000_000_000_000
+
     let name: [UInt8]
     var isJSON = false
     var prefixes: [[UInt8]] = [[]]
@@ -33,6 +35,8 @@ struct Definition: Equatable {
     var options: Options = []
     /// Whether keys that exist when the index is created stay out of it. This does not hold after a restart.
     var skipsInitialScan = false
+    /// TEMPORARY: the index and its documents are removed after this time without a use.
+    var idleSeconds: Int?
     /// Nil for the usual ones.
     var stopWords: [[UInt8]]?
     var fields: [Field] = []
@@ -41,6 +45,14 @@ struct Definition: Equatable {
     var aliases: [[UInt8]] = []
 
     var optionNames: [String] { Options.names.filter { options.contains($0.option) }.map(\.name) }
+
+    /// Whether it has an option that version 1.1 of Apus lacks.
+    var hasNewerOptions: Bool {
+        idleSeconds != nil
+            || fields.contains {
+                $0.options.contains(.phonetic) || $0.coordinateSystem != nil || $0.vector?.vamana != nil
+            }
+    }
 
     /// Whether both make the same index of the same keys.
     func indexesLike(_ other: Definition) -> Bool {
@@ -64,6 +76,9 @@ struct Definition: Equatable {
         }
         guard name.count <= 256, encoded.count <= 1 << 20 else {
             throw SearchError("ERR The name of an index has at most 256 bytes, and its definition at most 1 MB")
+        }
+        guard !name.starts(with: IdleVotes.namePrefix) else {
+            throw SearchError("ERR This name of an index is reserved")
         }
         for case .text(let weight) in fields.map(\.kind) where !(0...65_535).contains(weight) {
             throw SearchError.badArguments(for: "WEIGHT", "Expected a number from 0 to 65535")
@@ -109,7 +124,9 @@ extension Definition {
         // Each segment knows all its documents anyway.
         case "INDEXALL" where words.take("ENABLE") || words.take("DISABLE"): break
         case "ASYNC": break
-        case "TEMPORARY": throw SearchError.unsupported(option)
+        case "TEMPORARY":
+            let seconds = try words.integer(for: option, in: -1...Self.greatestIdleSeconds)
+            idleSeconds = seconds < 0 ? nil : seconds
         default:
             guard let known = Options.names.first(where: { $0.name == option }) else {
                 throw SearchError.unknownArgument(word)
@@ -135,10 +152,12 @@ extension Definition {
         add("SCORE", Array("\(score)"))
         add("SCORE_FIELD", scoreField)
         add("PAYLOAD_FIELD", payloadField)
+        add("TEMPORARY", idleSeconds.map { Array("\($0)") })
         add("STOPWORDS", list: stopWords)
         for option in optionNames + ["SCHEMA"] { add(option) }
         var schema = [create]
-        for (number, field) in fields.enumerated() {
+        for (number, var field) in fields.enumerated() {
+            field.addImpliedOptions(isJSON: isJSON)
             if number > 0, field.looksLikeOption {
                 schema.append([Array("FT._ALTERIFNX"), name, Array("SCHEMA"), Array("ADD")])
             }

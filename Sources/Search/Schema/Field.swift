@@ -11,6 +11,7 @@ struct Field: Equatable {
         case tag(separator: UInt8?, isCaseSensitive: Bool)
         case numeric
         case geo
+        case shape(CoordinateSystem)
         case vector(VectorSettings)
     }
 
@@ -21,6 +22,8 @@ struct Field: Equatable {
         static let sortable = Options(rawValue: 1)
         static let noStem = Options(rawValue: 2)
         static let noIndex = Options(rawValue: 4)
+        /// All matchers of PHONETIC are the same one. FT.INFO does not show this option.
+        static let phonetic = Options(rawValue: 8)
         /// A sortable text keeps its case.
         static let unnormalized = Options(rawValue: 0x20)
         static let suffixTrie = Options(rawValue: 0x40)
@@ -45,6 +48,7 @@ struct Field: Equatable {
     var isTag: Bool { if case .tag = kind { true } else { false } }
     var isCaseSensitive: Bool { if case .tag(_, true) = kind { true } else { false } }
     var vector: VectorSettings? { if case .vector(let settings) = kind { settings } else { nil } }
+    var coordinateSystem: CoordinateSystem? { if case .shape(let system) = kind { system } else { nil } }
 
     var typeName: String {
         switch kind {
@@ -52,6 +56,7 @@ struct Field: Equatable {
         case .tag: "TAG"
         case .numeric: "NUMERIC"
         case .geo: "GEO"
+        case .shape: "GEOSHAPE"
         case .vector: "VECTOR"
         }
     }
@@ -73,22 +78,28 @@ extension Field {
         case "NUMERIC": kind = .numeric
         case "GEO": kind = .geo
         case "VECTOR": kind = .vector(try VectorSettings(&words))
-        case "GEOSHAPE": throw SearchError.unsupported("GEOSHAPE")
+        case "GEOSHAPE": kind = .shape(words.take("SPHERICAL") || !words.take("FLAT") ? .spherical : .flat)
         default: throw SearchError("Invalid field type for field `\(name.shown)`")
         }
         while try takeOption(&words) {}
-        addImpliedOptions()
+        addImpliedOptions(isJSON: isJSON)
     }
 
-    private mutating func addImpliedOptions() {
-        if options.contains(.sortable), kind == .numeric || isCaseSensitive { options.insert(.unnormalized) }
+    mutating func addImpliedOptions(isJSON: Bool) {
+        if options.contains(.sortable), kind == .numeric || isCaseSensitive || isJSON && vector == nil {
+            options.insert(.unnormalized)
+        }
     }
 
     /// Returns false at a word that is no option of this type. It may be the name of the next field.
     private mutating func takeOption(_ words: inout OptionReader) throws -> Bool {
         switch kind {
         case .text where words.take("WEIGHT"): kind = .text(weight: try words.number(for: "WEIGHT"))
-        case .text where words.take("PHONETIC"): throw SearchError.unsupported("PHONETIC")
+        case .text where words.take("PHONETIC"):
+            guard ["DM:EN", "DM:FR", "DM:PT", "DM:ES"].contains(try words.word(for: "PHONETIC").keyword) else {
+                throw SearchError.badArguments(for: "PHONETIC", "Expected dm:en, dm:fr, dm:pt or dm:es")
+            }
+            options.insert(.phonetic)
         case .tag(let separator, _) where words.take("CASESENSITIVE"):
             kind = .tag(separator: separator, isCaseSensitive: true)
         case .tag where words.take("SEPARATOR"):
@@ -114,7 +125,7 @@ extension Field {
         return switch kind {
         case .text: common.union([.noStem, .suffixTrie, .indexEmpty])
         case .tag: common.union([.suffixTrie, .indexEmpty])
-        case .numeric, .geo: common
+        case .numeric, .geo, .shape: common
         case .vector: .indexMissing
         }
     }
@@ -128,7 +139,10 @@ extension Field {
     var words: [[UInt8]] {
         var words = [identifier, Array("AS"), name, Array(typeName)]
         switch kind {
-        case .text(let weight): words += [Array("WEIGHT"), Array("\(weight)")]
+        case .text(let weight):
+            words += [Array("WEIGHT"), Array("\(weight)")]
+            if options.contains(.phonetic) { words += [Array("PHONETIC"), Array("dm:en")] }
+        case .shape(let system): words.append(Array(system.name))
         case .tag(let separator, _): words += [Array("SEPARATOR"), [separator ?? 0]]
         case .vector(let settings): words += settings.words.map { Array($0) }
         case .numeric, .geo: break
@@ -136,7 +150,7 @@ extension Field {
         // A field from a file may have other flags than `init` gives it.
         var parsed = self
         parsed.options.formIntersection(allowed)
-        parsed.addImpliedOptions()
+        parsed.addImpliedOptions(isJSON: false)
         return words + parsed.flags.map { Array($0) }
     }
 }

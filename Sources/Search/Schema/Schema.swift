@@ -30,6 +30,8 @@ final class Schema: Sendable {
     let masks: [FieldMask]
     /// The fields that are indexed with stems.
     let stemmedFields: FieldMask
+    /// The fields that are indexed with the sounds of their words.
+    let phoneticFields: FieldMask
     /// The members of a JSON document that the index reads.
     private let members: [MemberPath]
     private let stopWords: Set<[UInt8]>
@@ -59,6 +61,7 @@ final class Schema: Sendable {
         scoreProperty = try definition.scoreField.map(property)
         payloadProperty = try definition.payloadField.map(property)
         stemmedFields = zip(fields, masks).reduce(0) { $1.0.options.contains(.noStem) ? $0 : $0 | $1.1 }
+        phoneticFields = zip(fields, masks).reduce(0) { $1.0.options.contains(.phonetic) ? $0 | $1.1 : $0 }
         stopWords = Set(definition.stopWords ?? Self.usualStopWords)
         longestStopWord = stopWords.lazy.map(\.count).max() ?? 0
         groups = definition.sortedSynonyms.reduce(into: [:]) { groups, synonym in
@@ -86,6 +89,7 @@ final class Schema: Sendable {
         guard definition.fields.count(where: \.isText) <= FieldMask.bitWidth else {
             throw SearchError("Schema is limited to \(FieldMask.bitWidth) TEXT fields")
         }
+        if definition.fields.contains(where: { $0.coordinateSystem != nil }) { _ = try GeometryContext() }
         guard (0...1).contains(definition.score) else { throw SearchError("Invalid score") }
         for case .text(let weight) in definition.fields.map(\.kind) where weight.isNaN {
             throw SearchError.badArguments(for: "WEIGHT", "Expected a number from 0 to 65535")

@@ -31,6 +31,8 @@ struct VectorSettings: Equatable {
     let metric: VectorMeasure.Metric
     /// Nil for FLAT.
     let graph: Graph?
+    /// Set for SVS-VAMANA, whose `graph` follows from it.
+    var vamana: VamanaSettings?
 
     /// That of the results of queries.
     var exactMeasure: VectorMeasure {
@@ -42,7 +44,7 @@ struct VectorSettings: Equatable {
         dimension < 64 ? exactMeasure : VectorMeasure(dimension: dimension, metric: metric, form: .rounded)
     }
 
-    var algorithmName: String { graph == nil ? "FLAT" : "HNSW" }
+    var algorithmName: String { vamana != nil ? VamanaSettings.name : graph == nil ? "FLAT" : "HNSW" }
     var byteCount: Int { dimension * element.byteCount }
     /// The steps of one distance.
     var work: Int { 4 + measure.recordByteCount / 48 }
@@ -93,8 +95,8 @@ extension VectorMeasure.Metric {
 extension VectorSettings {
     init(_ outer: inout OptionReader) throws {
         let algorithm = try outer.word(for: "VECTOR").keyword
-        guard algorithm != "SVS-VAMANA" else { throw SearchError.unsupported(algorithm) }
-        guard algorithm == "FLAT" || algorithm == "HNSW" else {
+        var vamana = algorithm == VamanaSettings.name ? VamanaSettings() : nil
+        guard algorithm == "FLAT" || algorithm == "HNSW" || vamana != nil else {
             throw SearchError.badArguments(for: "vector similarity algorithm", "Unknown argument")
         }
         var (words, graph) = (try outer.group(for: algorithm), algorithm == "HNSW" ? Graph() : nil)
@@ -106,6 +108,7 @@ extension VectorSettings {
             case "TYPE": element = Element.allCases.first { $0.name == value.keyword }
             case "DISTANCE_METRIC": metric = VectorMeasure.Metric.allCases.first { $0.name == value.keyword }
             case "DIM": dimension = try value.integer(for: option, in: Self.dimensions)
+            case _ where vamana != nil: try vamana?.set(option, to: value)
             case "M" where graph != nil: graph?.linkCount = try value.integer(for: option, in: Self.parameterRange)
             case "EF_CONSTRUCTION" where graph != nil:
                 graph?.efConstruction = try value.integer(for: option, in: Self.parameterRange)
@@ -120,13 +123,20 @@ extension VectorSettings {
                 "Missing mandatory parameter: a \(algorithm) index needs a valid TYPE, DIM and DISTANCE_METRIC"
             )
         }
-        self.init(element: element, dimension: dimension, metric: metric, graph: graph)
+        try vamana?.check()
+        guard vamana == nil || element == .float32 || element == .float16 else {
+            throw SearchError("Not supported data type is given. Expected: FLOAT16, FLOAT32")
+        }
+        vamana = vamana?.completed(dimension: dimension)
+        self.init(element: element, dimension: dimension, metric: metric, graph: vamana?.graph ?? graph, vamana: vamana)
     }
 
     /// The words from which `init` makes these settings.
     var words: [String] {
         var options = ["TYPE", element.name, "DIM", "\(dimension)", "DISTANCE_METRIC", metric.name]
-        if let graph {
+        if let vamana {
+            options += vamana.words
+        } else if let graph {
             options += ["M", "\(graph.linkCount)", "EF_CONSTRUCTION", "\(graph.efConstruction)"]
             options += ["EF_RUNTIME", "\(graph.efRuntime)"]
         }

@@ -1,4 +1,4 @@
-// The named sets of words that Redis keeps for checking spelling. They belong to one shard.
+// The named sets of words for FT.SPELLCHECK. They are data of one shard, and commands use those of all shards together.
 //
 //     in RDB files   dictionaries; for each: name, words; for each word: text, score. Names and texts end with a zero
 
@@ -9,7 +9,7 @@ internal import Synchronization
 
 final class Dictionaries: FeatureState {
     /// No set is empty.
-    private typealias Contents = [[UInt8]: Set<[UInt8]>]
+    typealias Contents = [[UInt8]: Set<[UInt8]>]
 
     static let moduleNames = ["scdtype00"]
 
@@ -17,7 +17,7 @@ final class Dictionaries: FeatureState {
 
     init() {}
 
-    func words(in name: [UInt8]) -> [[UInt8]] { state.withLock { $0.present[name] ?? [] }.inOrder }
+    var contents: Contents { state.withLock { $0.present } }
 
     /// Returns the number of words that `body` has added or removed.
     func change(_ name: [UInt8], _ body: (inout Set<[UInt8]>) -> Void) -> Int {
@@ -52,7 +52,7 @@ final class Dictionaries: FeatureState {
     }
 
     func save() -> SavedState? {
-        let contents = state.withLock { $0.present }
+        let contents = contents
         guard !contents.isEmpty else { return nil }
         var encoder = RDBEncoder(compresses: false)
         encoder.write(moduleNumber: UInt64(contents.count))
@@ -99,5 +99,5 @@ final class Dictionaries: FeatureState {
 }
 
 extension Set<[UInt8]> {
-    fileprivate var inOrder: [[UInt8]] { sorted { $0.lexicographicallyPrecedes($1) } }
+    var inOrder: [[UInt8]] { sorted { $0.lexicographicallyPrecedes($1) } }
 }

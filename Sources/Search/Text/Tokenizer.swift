@@ -63,6 +63,16 @@ struct Tokenizer {
         text.withBytes { while tokenizer.next(in: $0) != nil { words.append(Array(tokenizer.term.dropFirst())) } }
         return words
     }
+
+    /// Returns the words of a text. The pairs of one run of ideographs are in one list, and each other word is alone.
+    static func runs(of text: [UInt8], in language: Language) -> [[[UInt8]]] {
+        var (tokenizer, runs, end) = (Tokenizer(language), [[[UInt8]]](), 0)
+        while let place = text.withBytes({ tokenizer.next(in: $0) }) {
+            if place.lowerBound >= exchange(&end, with: place.upperBound) { runs.append([]) }
+            runs[runs.count - 1].append(Array(tokenizer.term.dropFirst()))
+        }
+        return runs
+    }
 }
 
 /// The first byte of a term says what follows it. So one dictionary serves all fields.
@@ -70,6 +80,13 @@ enum Term {
     static var word: UInt8 { 0 }
     /// The stem of a word that differs from it.
     static var stem: UInt8 { 1 }
+    /// The `Metaphone` code of a word in a PHONETIC field.
+    static var sound: UInt8 { 5 }
+
+    /// A word, a stem or a sound, with the marks of Redis.
+    static func shown(word term: [UInt8]) -> String {
+        (term[0] == stem ? "+" : term[0] == sound ? "<" : "") + Array(term.dropFirst()).shown
+    }
 
     /// The beginning of the tags of a field.
     static func tags(of field: Int) -> [UInt8] { head(2, field) }
@@ -77,6 +94,8 @@ enum Term {
     static func missing(_ field: Int) -> [UInt8] { head(3, field) }
     /// The term of documents in which the text field is empty.
     static func empty(_ field: Int) -> [UInt8] { head(4, field) }
+    /// The beginning of each `ShapeTerm` of a field.
+    static func shapes(of field: Int) -> [UInt8] { head(6, field) }
 
     private static func head(_ kind: UInt8, _ field: Int) -> [UInt8] {
         [kind, UInt8(truncatingIfNeeded: field >> 8), UInt8(truncatingIfNeeded: field)]
