@@ -148,7 +148,7 @@ enum DefinitionCommands {
                 guard definition.prefixes.allSatisfy({ $0.withBytes(mayWrite) && ($0 + ending).withBytes(mayWrite) })
                 else {
                     throw SearchError(
-                        "NOPERM TEMPORARY needs the right to write all keys with the prefixes of the index"
+                        "NOPERM TEMPORARY needs the right to write all keys of the index"
                     )
                 }
             }
