@@ -8,7 +8,8 @@ import tool
 from gateways import Repeater, SharedCluster, is_error, start_member
 from nodes import give_out_slots, wait_for_cluster
 from search_model import Model, pairs
-from wire import wait_for_value
+from search_queries import PATIENCE, VAMANA, found, rectangle, related, run
+from wire import wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -163,6 +164,67 @@ def test_an_entry_node_gets_no_more_rows_than_its_budget_allows(cluster):
 
     assert ["query-memory-limit" in reply for reply in replies] == [True, True, False]
     assert wire.call("FT.CURSOR", "DEL", "i", replies[2][1]) == "OK"
+
+
+class TestOptions:
+    KEYS = ("{b}1", "{c}1", "{a}1")
+
+    def test_each_node_answers_for_all_shards(self, cluster):
+        gateway = cluster.primaries[0].gateway
+        assert run(gateway, "FT.CREATE i SCHEMA t TEXT PHONETIC dm:en s GEOSHAPE") == "OK"
+        for key, text in zip([*self.KEYS, "{a}2"], ["john", "john", "joan", "mary"], strict=True):
+            gateway.call("HSET", key, "t", text, "s", "POINT(1 1)")
+        assert [run(cluster.primaries[1], "FT.DICTADD names jo jonx"), run(gateway, "FT.DICTDEL names jonx")] == [2, 1]
+        suggestions = [[b"0.5", b"john"], [b"0.25", b"joan"], [b"0", b"jo"]]
+
+        for node in gateway, cluster.primaries[2], cluster.replica(1):
+            assert run(node, "FT.SPELLCHECK i jon|mary TERMS INCLUDE names") == [["TERM", b"jon", suggestions]]
+            assert run(node, "FT.DICTDUMP names") == [b"jo"]
+            assert sorted(found(node, "jon")) == sorted(self.KEYS)
+            assert len(related(node, "within", rectangle(0, 0, 2, 2))) == 4
+            score, lines = run(node, "FT.SEARCH i mary NOCONTENT WITHSCORES EXPLAINSCORE")[2]
+            assert lines[0] == f"Final BM25 : words BM25 {float(score):.2f} * document score 1.00"
+
+    def test_spelling_shows_only_the_words_of_readable_keys(self, cluster):
+        gateway = cluster.primaries[0].gateway
+        run(gateway, "FT.CREATE i SCHEMA t TEXT", "HSET {b}1 t open", "HSET {a}1 t oven")
+        assert run(gateway, "ACL SETUSER reader on nopass ~{b}* +@search") == "OK"
+
+        reply = run(cluster.primaries[1], "AUTH reader x", "FT.SPELLCHECK i oven")
+
+        assert reply == [["TERM", b"oven", [[b"1", b"open"]]]]
+        run(gateway, "ACL DELUSER reader")
+
+    def test_a_temporary_index_expires_only_when_all_shards_are_idle(self, cluster):
+        """A node in `import-mode` counts as in use. Unlike repeated writes, that does not depend on speed."""
+        gateway, busy = cluster.primaries[0].gateway, cluster.primaries[2]
+        for key in *self.KEYS, "{b}other":
+            gateway.call("HSET", key, "t", "x")
+        assert busy.call("CONFIG", "SET", "import-mode", "yes") == "OK"
+        assert run(gateway, "FT.CREATE i TEMPORARY 0 PREFIX 3 {a}1 {b}1 {c}1 SCHEMA t TEXT") == "OK"
+
+        def vote_count():
+            return (busy.folder / "nodes.conf.shared").read_bytes().count(b"idle:")
+
+        wait_for(lambda: vote_count() >= 2, PATIENCE)
+        assert (run(gateway, "FT._LIST"), run(gateway, "DBSIZE")) == (["i"], 4)
+
+        assert busy.call("CONFIG", "SET", "import-mode", "no") == "OK"
+
+        for node in cluster.nodes:
+            wait_for_value([], lambda node=node: run(node, "FT._LIST"), PATIENCE)
+        wait_for_value([b"{b}other"], lambda: run(gateway, "KEYS *"), PATIENCE)
+        wait_for_value([1, 0, 0], lambda: [run(cluster.replica(shard), "DBSIZE") for shard in range(3)], PATIENCE)
+
+    def test_the_tool_imports_the_options_and_the_dictionaries(self, start, cluster):
+        source, gateway = start("apus", "--repl-diskless-sync-delay", 0), cluster.primaries[0].gateway
+        run(source, f"FT.CREATE i TEMPORARY 9000 SCHEMA t TEXT PHONETIC dm:en s GEOSHAPE FLAT v {VAMANA}")
+        run(source, "HSET a t John", "FT.DICTADD names jo")
+
+        tool.run("import", source, "--node", cluster.primaries[0], "--flush", "--until-idle", "--yes")
+
+        assert run(gateway, "FT._DEFINITION i") == run(source, "FT._DEFINITION i")
+        assert (found(gateway, "jon"), run(gateway, "FT.DICTDUMP names")) == (["a"], [b"jo"])
 
 
 def test_a_node_that_joins_gets_the_definitions(start):

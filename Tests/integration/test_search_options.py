@@ -1,4 +1,4 @@
-"""Sounds, shapes, SVS-VAMANA, spelling, explained scores and temporary indexes, on one node and in a cluster.
+"""Sounds, shapes, SVS-VAMANA, spelling, explained scores and temporary indexes, on one shard.
 
 The expected replies follow the manual of RediSearch and redis-py's tests. Shapes are checked by their geometry.
 """
@@ -11,36 +11,14 @@ import time
 
 import pytest
 
-import tool
-from gateways import SharedCluster, is_error
+from gateways import is_error
 from module_files import fields, module_data, rdb_file
 from nodes import give_out_slots, wait_for_cluster
 from search_model import pairs
+from search_queries import PATIENCE, VAMANA, found, rectangle, related, run
 from wire import wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
-PATIENCE = 60
-VAMANA = "VECTOR SVS-VAMANA 14 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 COMPRESSION LeanVec4x8 GRAPH_MAX_DEGREE 41 REDUCE 1"
-VAMANA += " SEARCH_WINDOW_SIZE 30"
-
-
-def run(node, *lines):
-    with node.wire() as wire:
-        return [wire.call(*line.split()) for line in lines][-1]
-
-
-def found(node, query, *options):
-    reply = node.call("FT.SEARCH", "i", query, "NOCONTENT", "LIMIT", 0, 1000, "DIALECT", 2, *options)
-    assert not is_error(reply), reply
-    return [key.decode() for key in reply[1:]]
-
-
-def related(node, relation, shape, field="s"):
-    return sorted(found(node, f"@{field}:[{relation} $s]", "PARAMS", 2, "s", shape))
-
-
-def rectangle(west, south, east, north):
-    return f"POLYGON(({west} {south}, {east} {south}, {east} {north}, {west} {north}, {west} {south}))"
 
 
 def vector(*numbers):
@@ -69,7 +47,9 @@ class TestWords:
     def test_a_run_of_chinese_words_is_found_apart_and_ranks_first_as_a_whole(self, server):
         """The query means "wireless earphones"."""
         run(server, "FT.CREATE i LANGUAGE chinese SCHEMA t TEXT")
-        store(server, "t", apart="耳机无线蓝牙耳机", whole="我们喜欢" * 20 + "无线耳机", half="无线网络", mixed="耳机 usb")
+        store(
+            server, "t", apart="耳机无线蓝牙耳机", whole="我们喜欢" * 20 + "无线耳机", half="无线网络", mixed="耳机 usb"
+        )
 
         assert found(server, "无线耳机") == ["whole", "apart"]
         assert found(server, '"无线耳机"') == ["whole"] and found(server, "usb耳机") == ["mixed"]
@@ -82,7 +62,14 @@ class TestWords:
         assert pairs(run(server, "FT.INFO i"))["attributes"][0][-2:] == ["SORTABLE", "UNF"]
 
     def test_spelling_uses_the_index_and_dictionaries(self, server):
-        run(server, "FT.CREATE i SCHEMA t TEXT u TEXT", "HSET c u hello", "HSET gone t hall", "FT.SEARCH i *", "DEL gone")
+        run(
+            server,
+            "FT.CREATE i SCHEMA t TEXT u TEXT",
+            "HSET c u hello",
+            "HSET gone t hall",
+            "FT.SEARCH i *",
+            "DEL gone",
+        )
         store(server, "t", a="help", b="help hell", d="other")
         run(server, "FT.DICTADD offered held hell", "FT.DICTADD allowed HELO")
 
@@ -158,7 +145,9 @@ class TestShapes:
             boxes |= changed
             wanted = bounds()
             for name, holds in relations.items():
-                assert related(server, name, text(wanted)) == sorted(k for k, box in boxes.items() if holds(box, wanted))
+                assert related(server, name, text(wanted)) == sorted(
+                    k for k, box in boxes.items() if holds(box, wanted)
+                )
 
     def test_a_hole_is_outside(self, server):
         run(server, "FT.CREATE i ON JSON SCHEMA $.s AS s GEOSHAPE FLAT INDEXMISSING", "JSON.SET none $ {}")
@@ -270,7 +259,9 @@ class TestDefinitions:
         creation = b" ".join(run(node, "FT._DEFINITION i")[0]).decode()
         attributes = [pairs(attribute) for attribute in pairs(run(node, "FT.INFO i"))["attributes"]]
 
-        assert all(part in creation for part in ("TEMPORARY 7200", "PHONETIC dm:en", "SEARCH_WINDOW_SIZE 20 EPSILON 0.5"))
+        assert all(
+            part in creation for part in ("TEMPORARY 7200", "PHONETIC dm:en", "SEARCH_WINDOW_SIZE 20 EPSILON 0.5")
+        )
         assert attributes[1]["coord_system"] == "SPHERICAL"
         assert list(attributes[2].items())[3:] == [
             *[("algorithm", "SVS-VAMANA"), ("data_type", "FLOAT32"), ("dim", 8), ("distance_metric", "COSINE")],
@@ -337,77 +328,6 @@ class TestDefinitions:
 
         times.append(time.monotonic())
         assert names == ["i"] or max(later - earlier for earlier, later in zip(times, times[2:], strict=False)) > 1
-
-
-class TestCluster:
-    KEYS = ("{b}1", "{c}1", "{a}1")
-
-    @pytest.fixture(scope="class")
-    def shared(self, lasting, workers):
-        return SharedCluster(lasting, 6, workers=workers)
-
-    @pytest.fixture
-    def cluster(self, shared, request):
-        for cluster in shared.lend(request):
-            cluster.primaries[0].gateway.call("FLUSHALL")
-            yield cluster
-
-    def test_each_node_answers_for_all_shards(self, cluster):
-        gateway = cluster.primaries[0].gateway
-        assert run(gateway, "FT.CREATE i SCHEMA t TEXT PHONETIC dm:en s GEOSHAPE") == "OK"
-        for key, text in zip([*self.KEYS, "{a}2"], ["john", "john", "joan", "mary"], strict=True):
-            gateway.call("HSET", key, "t", text, "s", "POINT(1 1)")
-        assert [run(cluster.primaries[1], "FT.DICTADD names jo jonx"), run(gateway, "FT.DICTDEL names jonx")] == [2, 1]
-        suggestions = [[b"0.5", b"john"], [b"0.25", b"joan"], [b"0", b"jo"]]
-
-        for node in gateway, cluster.primaries[2], cluster.replica(1):
-            assert run(node, "FT.SPELLCHECK i jon|mary TERMS INCLUDE names") == [["TERM", b"jon", suggestions]]
-            assert run(node, "FT.DICTDUMP names") == [b"jo"]
-            assert sorted(found(node, "jon")) == sorted(self.KEYS)
-            assert len(related(node, "within", rectangle(0, 0, 2, 2))) == 4
-            score, lines = run(node, "FT.SEARCH i mary NOCONTENT WITHSCORES EXPLAINSCORE")[2]
-            assert lines[0] == f"Final BM25 : words BM25 {float(score):.2f} * document score 1.00"
-
-    def test_spelling_shows_only_the_words_of_readable_keys(self, cluster):
-        gateway = cluster.primaries[0].gateway
-        run(gateway, "FT.CREATE i SCHEMA t TEXT", "HSET {b}1 t open", "HSET {a}1 t oven")
-        assert run(gateway, "ACL SETUSER reader on nopass ~{b}* +@search") == "OK"
-
-        reply = run(cluster.primaries[1], "AUTH reader x", "FT.SPELLCHECK i oven")
-
-        assert reply == [["TERM", b"oven", [[b"1", b"open"]]]]
-        run(gateway, "ACL DELUSER reader")
-
-    def test_a_temporary_index_expires_only_when_all_shards_are_idle(self, cluster):
-        """A node in `import-mode` counts as in use. Unlike repeated writes, that does not depend on speed."""
-        gateway, busy = cluster.primaries[0].gateway, cluster.primaries[2]
-        for key in *self.KEYS, "{b}other":
-            gateway.call("HSET", key, "t", "x")
-        assert busy.call("CONFIG", "SET", "import-mode", "yes") == "OK"
-        assert run(gateway, "FT.CREATE i TEMPORARY 0 PREFIX 3 {a}1 {b}1 {c}1 SCHEMA t TEXT") == "OK"
-
-        def vote_count():
-            return (busy.folder / "nodes.conf.shared").read_bytes().count(b"idle:")
-
-        wait_for(lambda: vote_count() >= 2, PATIENCE)
-        assert (run(gateway, "FT._LIST"), run(gateway, "DBSIZE")) == (["i"], 4)
-
-        assert busy.call("CONFIG", "SET", "import-mode", "no") == "OK"
-
-        for node in cluster.nodes:
-            wait_for_value([], lambda node=node: run(node, "FT._LIST"), PATIENCE)
-        wait_for_value([b"{b}other"], lambda: run(gateway, "KEYS *"), PATIENCE)
-        wait_for_value([1, 0, 0], lambda: [run(cluster.replica(shard), "DBSIZE") for shard in range(3)], PATIENCE)
-
-    def test_the_tool_imports_the_options_and_the_dictionaries(self, start, cluster):
-        source, gateway = start("apus", "--repl-diskless-sync-delay", 0), cluster.primaries[0].gateway
-        run(source, f"FT.CREATE i TEMPORARY 9000 SCHEMA t TEXT PHONETIC dm:en s GEOSHAPE FLAT v {VAMANA}")
-        run(source, "HSET a t John", "FT.DICTADD names jo")
-
-        tool.run("import", source, "--node", cluster.primaries[0], "--flush", "--until-idle", "--yes")
-
-        assert run(gateway, "FT._DEFINITION i") == run(source, "FT._DEFINITION i")
-        assert (found(gateway, "jon"), run(gateway, "FT.DICTDUMP names")) == (["a"], [b"jo"])
 
 
 def test_a_shard_without_a_secret_has_the_options(start):
