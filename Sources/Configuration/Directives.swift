@@ -146,7 +146,7 @@ extension Directive {
         Directive("query-memory-limit", \.queryMemoryLimit, .memory())
             .meaning(
                 "The memory that the queries, cursors and JSON paths of a node may hold together. 0 means a quarter of "
-                    + "`maxmemory`, or 1 GB without `maxmemory`."
+                    + "`maxmemory` and at least 8 MB, or 2 GB without `maxmemory`."
             ),
         Directive("tracking-table-max-keys", \.trackingTableMaxKeys, .integer(0...Int.max))
             .meaning("The number of keys that are remembered for client-side caching; 0 means no limit."),

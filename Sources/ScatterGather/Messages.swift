@@ -20,12 +20,12 @@ package struct ScatterRequest: Sendable {
 
     var words: [[UInt8]] { [Self.mark, ([content, openSlots.packed] + openKeys).packed] }
 
+    /// Whether the call comes from another node. No other can have a request.
+    package static func mayFollow(_ call: Call) -> Bool { call.executor.session?.router?.servesAnotherNode == true }
+
     /// Removes the request from the words of a call; nil if the call is a client's own.
     package static func take(from words: inout [[UInt8]], _ call: Call) throws -> ScatterRequest? {
-        guard call.executor.session?.router?.servesAnotherNode == true, words.count >= 4, words[words.count - 2] == mark
-        else {
-            return nil
-        }
+        guard mayFollow(call), words.count >= 4, words[words.count - 2] == mark else { return nil }
         let parts = try [[UInt8]](packed: words[words.count - 1], leastCount: 2)
         words.removeLast(2)
         return ScatterRequest(content: parts[0], openSlots: SlotSet(packed: parts[1]), openKeys: Array(parts[2...]))

@@ -55,8 +55,8 @@ private func length(_ count: Int) -> [UInt8] { [UInt8(count % 256), UInt8(count 
     @Test func `tells the answer of a shard of version 1.1, which has all rows`() throws {
         let answer = Value.list([Value(0), Value(0), .null, Value(0), .text(Value.list([]).packed)])
 
-        #expect(try !answer.packed.withBytes(ShardResult.init(packed:)).knowsPages)
-        #expect(try ShardResult().packed(knowsJSON: true).withBytes(ShardResult.init(packed:)).knowsPages)
+        #expect(try answer.packed.withBytes(ShardResult.init(packed:)).isOfVersion11)
+        #expect(try !ShardResult().packed(knowsJSON: true).withBytes(ShardResult.init(packed:)).isOfVersion11)
     }
 
     @Test(arguments: 0..<4 as Range<UInt64>)

@@ -298,6 +298,20 @@ def test_long_vectors_have_exact_distances(server, metric, offset):
         assert keys(server, f"@v:[VECTOR_RANGE {radius:.20f} $q]", *options) == sorted(str(n) for _, n in expected[:9])
 
 
+@pytest.mark.parametrize("scale", [1, 1e-25, 1e25])
+def test_the_cosine_of_long_floats_does_not_depend_on_their_length(server, scale):
+    query, *vectors = (random_vector(n, 70) for n in range(30))
+    run(server, "FT.CREATE i SCHEMA v VECTOR FLAT 6 TYPE FLOAT32 DIM 70 DISTANCE_METRIC COSINE")
+    for number, vector in enumerate(vectors):
+        server.call("HSET", number, "v", packed([scale * each for each in vector]))
+    cosines = (sum(map(float.__mul__, query, each)) / math.hypot(*query) / math.hypot(*each) for each in vectors)
+
+    options = ("RETURN", 1, "d", "DIALECT", 2, "PARAMS", 2, "q", packed(query))
+    reply = server.call("FT.SEARCH", "i", "*=>[KNN 5 @v $q AS d]", *options)
+
+    assert [float(row[1]) for row in reply[2::2]] == pytest.approx(sorted(1 - each for each in cosines)[:5], abs=1e-6)
+
+
 def test_the_old_commands_reach_only_documents(server):
     run(server, "FT.CREATE i PREFIX 1 d SCHEMA t TEXT", "HSET d1 t x1", "HSET other t x1", "SET d2 text")
 

@@ -25,13 +25,26 @@ struct DocumentSet {
     @inline(__always) mutating func insert(_ document: Int) { words[document >> 6] |= 1 &<< document }
     @inline(__always) mutating func remove(_ document: Int) { words[document >> 6] &= ~(1 &<< document) }
 
+    /// Inserts the first `count` numbers.
+    mutating func insert(_ documents: PackedNumbers, count: Int) {
+        var words = words.mutableSpan
+        for place in 0..<count {
+            let document = documents[place]
+            words[document >> 6] |= 1 &<< document
+        }
+    }
+
+    mutating func formIntersection(_ other: DocumentSet) {
+        assert(words.count == other.words.count, "both sets must belong to one segment")
+        Kernels.chosen.combine(&words, .and, other.words)
+    }
+
     mutating func formUnion(_ other: DocumentSet) { Kernels.chosen.combine(&words, .or, other.words) }
     mutating func subtract(_ other: DocumentSet) { Kernels.chosen.combine(&words, .andNot, other.words) }
 
     func intersection(_ other: DocumentSet) -> DocumentSet {
-        assert(words.count == other.words.count, "both sets must belong to one segment")
         var result = self
-        Kernels.chosen.combine(&result.words, .and, other.words)
+        result.formIntersection(other)
         return result
     }
 
@@ -40,9 +53,7 @@ struct DocumentSet {
     func forEach(_ body: (Int) throws -> Void) rethrows {
         let words = words.span
         for start in stride(from: 0, to: words.count, by: 64) {
-            // In a sparse set, a branch for each word could not be predicted.
-            var used: UInt64 = 0
-            for index in start..<min(words.count, start + 64) { used |= (words[index] != 0 ? 1 : 0) &<< index }
+            var used = usedWords(from: start)
             while used != 0 {
                 let index = start &+ used.trailingZeroBitCount
                 var rest = words[index]
@@ -53,6 +64,29 @@ struct DocumentSet {
                 used &= used &- 1
             }
         }
+    }
+
+    /// Returns a bit for each of the next 64 words that has a document. In a sparse set, a branch for each word could
+    /// not be predicted, and most groups of eight words are empty.
+    @inline(never)
+    private func usedWords(from start: Int) -> UInt64 {
+        let words = words.span.extracting(start..<min(words.count, start + 64))
+        var (groups, used): (UInt64, UInt64) = (0, 0)
+        if words.count < 64 {
+            for index in words.indices { used |= (words[index] != 0 ? 1 : 0) &<< index }
+            return used
+        }
+        for group in 0..<8 {
+            var union: UInt64 = 0
+            for index in 0..<8 { union |= words[8 * group + index] }
+            groups |= (union != 0 ? 1 : 0) &<< group
+        }
+        while groups != 0 {
+            let first = 8 &* (groups.trailingZeroBitCount & 7)
+            for index in 0..<8 { used |= (words[first &+ index] != 0 ? 1 : 0) &<< (first &+ index) }
+            groups &= groups &- 1
+        }
+        return used
     }
 
     @inline(__always)

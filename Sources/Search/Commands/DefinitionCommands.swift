@@ -342,7 +342,7 @@ enum DefinitionCommands {
         }
         let deletion = Submission(
             type: DropDocumentsRequest.self,
-            words: [Array(dropDocuments.name), given],
+            OwnedArguments([Array(dropDocuments.name), given]),
             user: call.userName
         )
         if let host {

@@ -62,9 +62,16 @@ enum SearchCommands {
 
     /// Runs the request of a client, or that of another node.
     static func submit(_ type: any IndexRequest.Type, _ call: Call) throws {
+        guard ScatterRequest.mayFollow(call) else {
+            return try run(
+                Submission(type: type, OwnedArguments(copying: call.arguments), user: call.userName),
+                nil,
+                call
+            )
+        }
         var words = call.arguments.arrays
         let scatterRequest = try ScatterRequest.take(from: &words, call)
-        try run(Submission(type: type, words: words, user: call.userName), scatterRequest, call)
+        try run(Submission(type: type, OwnedArguments(words), user: call.userName), scatterRequest, call)
     }
 
     private static func run(_ submission: Submission, _ scatterRequest: ScatterRequest?, _ call: Call) throws {
@@ -172,7 +179,11 @@ enum SearchCommands {
         switch content {
         case .rows(let table): table.write(to: call.reply, cursor: try cursors.finish(page))
         case .query(let words, let page):
-            try run(Submission(type: AggregateRequest.self, words: words, user: call.userName, page: page), nil, call)
+            try run(
+                Submission(type: AggregateRequest.self, OwnedArguments(words), user: call.userName, page: page),
+                nil,
+                call
+            )
         }
     }
 
@@ -205,7 +216,11 @@ enum SearchCommands {
             syntax: "<index> <query> [<option>...]",
             Command.reportingErrors { call in
                 let schema = try call.schema(orThrow: SearchRequest.error(forUnknownIndex: call.arguments[1].array))
-                let submission = Submission(type: SearchRequest.self, words: call.arguments.arrays, user: call.userName)
+                let submission = Submission(
+                    type: SearchRequest.self,
+                    OwnedArguments(copying: call.arguments),
+                    user: call.userName
+                )
                 let request = try submission.parse(for: schema, call.executor.searchSettings, call.catalog.cursors)
                     .request
                 write(request.plan?.subqueries.flatMap { $0.query.explanation(schema) } ?? [], call.reply)

@@ -74,6 +74,24 @@ struct PostingList {
             return FieldMask(masks.word64(at: offset &+ 8)) << 64 | FieldMask(masks.word64(at: offset))
         }
 
+        /// Visits the postings that have one of some fields, and whose frequency and length pass a test. The test runs
+        /// for all first, so that a rare result costs no mispredicted branches.
+        @inline(__always)
+        func forEach(in wanted: FieldMask, where passes: (Int, Int) -> Bool, _ body: (Posting) -> Void) {
+            let (frequencies, lengths) = (frequencies, lengths)
+            for start in stride(from: 0, to: count, by: 64) {
+                var passed: UInt64 = 0
+                for place in start..<min(count, start + 64) {
+                    passed |= (passes(frequencies[place], lengths[place]) ? 1 : 0) &<< place
+                }
+                while passed != 0 {
+                    let place = start &+ passed.trailingZeroBitCount
+                    if fields(at: place) & wanted != 0 { body(Posting(block: self, place: place)) }
+                    passed &= passed &- 1
+                }
+            }
+        }
+
         /// Visits the postings that have one of some fields.
         @inline(__always)
         func forEach(in wanted: FieldMask, _ body: (Posting) -> Void) {
@@ -136,6 +154,18 @@ struct PostingList {
         }
         for index in blockIndices {
             block(index).forEach(in: fields) { if candidates.contains($0.document) { body($0) } }
+        }
+    }
+
+    /// Inserts all documents that have the term in one of some fields.
+    func insertDocuments(in fields: FieldMask, into set: inout DocumentSet) {
+        for index in blockIndices {
+            let block = block(index)
+            if !block.codes.areEqual {
+                block.forEach(in: fields) { set.insert($0.document) }
+            } else if block.fields(at: 0) & fields != 0 {
+                set.insert(block.documents, count: block.count)
+            }
         }
     }
 

@@ -32,7 +32,7 @@ final class Clause {
     /// The result of `match` for an intersection, if it was kept.
     private(set) var matches: DocumentSet?
     /// The most documents that it can match.
-    private var estimate: Int
+    private(set) var estimate: Int
     private let segment: Segment
     private let budget: Budget
 
@@ -160,9 +160,17 @@ final class Clause {
     private func matchTerms(_ candidates: DocumentSet, count: Int) throws -> DocumentSet {
         var found = candidates.emptied
         for term in terms {
-            try budget.spend(20 + min(term.count, 12 * count + candidates.work))
-            term.forEach(among: candidates, estimate: count) { found.insert($0.document) }
+            // A lookup costs as much as the insertion of many documents.
+            let lookupWork = 16 * count + candidates.work / 2
+            try budget.spend(20 + min(term.count, lookupWork))
+            if lookupWork < term.count {
+                var cursor = term.cursor
+                candidates.forEach { if cursor.find($0) { found.insert($0) } }
+            } else {
+                term.cursor.list.insertDocuments(in: term.cursor.fields, into: &found)
+            }
         }
+        found.formIntersection(candidates)
         return found
     }
 
@@ -178,7 +186,8 @@ final class Clause {
             for document in sorted { found.insert(Int(document)) }
         }
         for (document, number) in column.others where range.contains(number) { found.insert(document) }
-        return found.intersection(candidates)
+        found.formIntersection(candidates)
+        return found
     }
 
     private func matchPlaces(_ candidates: DocumentSet, _ field: Int, _ center: GeoPosition, _ metres: Double) throws
@@ -238,6 +247,10 @@ final class Clause {
     private func keep(_ documents: DocumentSet, within proximity: Proximity) throws -> DocumentSet {
         let words = parts.filter(\.condition.hasWords)
         guard words.count > 1 else { return documents }
+        if proximity.slop == 0, proximity.isOrdered, words.allSatisfy({ $0.terms.count == 1 }) {
+            var phrase = Phrase(words.map { $0.terms[0].cursor })
+            return try documents.filter { try phrase.occurs(in: $0, budget) }
+        }
         var (lists, places) = ([[Int]](repeating: [], count: words.count), [Int](repeating: 0, count: words.count))
         return try documents.filter { document in
             // An optional word may be absent.

@@ -14,7 +14,6 @@ struct QueryParser {
     var shapePointCount = 0
     /// The TEXT fields of the words at the cursor.
     var fields: FieldMask
-    private var stemmer: Stemmer?
 
     private static let partLimit = 10_000
 
@@ -108,10 +107,7 @@ struct QueryParser {
         return try sequence(while: { !["-", "~", "\""].contains($0.cursor.next) }) { try $0.union { try $0.part() } }
     }
 
-    private var isAtPlainWord: Bool {
-        var ahead = cursor
-        return !ahead.word().isEmpty && ahead.next != "*"
-    }
+    private var isAtPlainWord: Bool { cursor.byteAfterWord.map { $0 != UInt8(ascii: "*") } ?? false }
 
     private mutating func primary() throws -> Condition? {
         try cursor.countPart()
@@ -181,8 +177,7 @@ struct QueryParser {
         var terms = Terms(exact: [([Term.word] + word, fields)], areWords: true)
         guard !options.isVerbatim else { return .terms(terms) }
         let stemmed = fields & schema.stemmedFields
-        if stemmed != 0, stemmer == nil { stemmer = Stemmer(options.language) }
-        if stemmed != 0, let stem = word.withBytes({ stemmer?.stem(of: $0) }) {
+        if stemmed != 0, let stem = word.withBytes({ Stemmer.stem(of: $0, in: options.language) }) {
             terms.exact.append(([Term.stem] + stem, stemmed))
             if stem != word { terms.exact.append(([Term.word] + stem, stemmed)) }
         }

@@ -79,9 +79,11 @@ struct Ranker {
             let (list, fields, formula) = (words[index].cursor.list, words[index].cursor.fields, words[index].formula)
             let rest = words.indices.reduce(0) { $1 == index || words[$1].isDone ? $0 : $0 + words[$1].greatestScore }
             for block in list.blockIndices where formula.bound(list.blockMax(ofBlock: block)) + rest >= -topDocs.bound {
-                list.block(block).forEach(in: fields) { posting in
+                let threshold = formula.threshold(-topDocs.bound - rest)
+                list.block(block).forEach(in: fields, where: threshold.mayBeReached) { posting in
                     let (frequency, length) = (posting.frequency, posting.length)
-                    guard formula.mayReach(-topDocs.bound - rest, frequency: frequency, length: length),
+                    // The bound may have risen within the block.
+                    guard formula.threshold(-topDocs.bound - rest).mayBeReached(frequency: frequency, length: length),
                         matches.contains(posting.document)
                     else { return }
                     offer(
@@ -140,10 +142,25 @@ struct BM25 {
         factor * Double(frequency) / (Double(frequency) + 0.25 * Self.k + slope * Double(length))
     }
 
-    /// False only if the score is below `least`. It needs no division.
+    /// A least score, in a form whose test needs no division.
+    fileprivate struct Threshold {
+        let perFrequency, base, perLength: Double
+
+        /// False only if the score is below it.
+        @inline(__always)
+        func mayBeReached(frequency: Int, length: Int) -> Bool {
+            perFrequency * Double(frequency) >= base + perLength * Double(length)
+        }
+    }
+
     @inline(__always)
-    fileprivate func mayReach(_ least: Double, frequency: Int, length: Int) -> Bool {
-        Self.leeway * factor * Double(frequency) >= least * (Double(frequency) + 0.25 * Self.k + slope * Double(length))
+    fileprivate func threshold(_ score: Double) -> Threshold {
+        let least = max(0, score)
+        return Threshold(
+            perFrequency: Self.leeway * factor - least,
+            base: least * 0.25 * Self.k,
+            perLength: least * slope
+        )
     }
 
     @inline(__always)

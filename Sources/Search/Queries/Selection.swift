@@ -35,14 +35,15 @@ struct Subquery {
     }
 }
 
-struct Selection {
+/// Thread: that of its query.
+final class Selection {
     struct Hit {
         let address: Address
         let score: Double
     }
 
     let snapshot: IndexSnapshot
-    /// For each portion.
+    /// For each portion; empty if nothing can match.
     private(set) var matches: [DocumentSet] = []
     /// For each portion; empty if no scores are needed.
     private var scorings: [Scoring] = []
@@ -57,6 +58,7 @@ struct Selection {
         let (clauses, keepsMatches) = (
             try subquery.clauses(in: snapshot, budget), subquery.needsScores && subquery.options.scorer.usesWords
         )
+        guard clauses.contains(where: { $0.estimate > 0 }) else { return }
         let candidates = try snapshot.portions.map { try Self.documents(of: $0, withKeys: subquery.keys, budget) }
         let ranges = try subquery.query.vectorClauses.dropLast(subquery.query.nearest == nil ? 0 : 1).map {
             try search($0, among: candidates, context)
@@ -105,7 +107,7 @@ struct Selection {
     }
 
     /// Notes the distances of the next vector clause, and returns its documents for each portion.
-    private mutating func search(_ vectorClause: VectorClause, among candidates: [DocumentSet], _ context: Context)
+    private func search(_ vectorClause: VectorClause, among candidates: [DocumentSet], _ context: Context)
         throws -> [[Int]]
     {
         let found = try VectorSearch(vectorClause, among: candidates, in: snapshot, context).run()
@@ -154,7 +156,9 @@ struct Selection {
                     continue
                 }
                 try ranker.offerBest(to: &topDocs)
-            case .distance(let vectorClause): try offerAll { distances[vectorClause][$0.address] ?? .infinity }
+            case .distance(let vectorClause):
+                let distances = distances[vectorClause]
+                try offerAll { distances[$0.address] ?? .infinity }
             case .number(let field, let isAscending):
                 let column = segment.columns.numbers[field]
                 // A document without the field comes last, also after an infinite number.

@@ -57,6 +57,7 @@ struct TextCursor {
     /// Reads bytes while `continues` holds. A backslash adds the next byte, unless that is a letter.
     mutating func read(while continues: (UInt8) -> Bool) -> [UInt8] {
         var word: [UInt8] = []
+        word.reserveCapacity(16)
         while !isAtEnd {
             if next == "\\", offset + 1 < text.count, !self[1].isInWord {
                 offset += 1
@@ -67,6 +68,15 @@ struct TextCursor {
             offset += 1
         }
         return word
+    }
+
+    /// The byte after the word at the cursor; nil if there is no word.
+    var byteAfterWord: UInt8? {
+        var distance = 0
+        while self[distance].isInWord || self[distance] == UInt8(ascii: "\\") {
+            distance += self[distance].isInWord || self[distance + 1].isInWord ? 1 : 2
+        }
+        return distance == 0 ? nil : self[distance]
     }
 
     mutating func word() -> [UInt8] { read { $0.isInWord || $0 == UInt8(ascii: "\\") } }

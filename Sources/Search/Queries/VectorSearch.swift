@@ -52,6 +52,7 @@ struct VectorSearch {
     private func nearest(_ count: Int, _ query: Bytes) throws -> [Found] {
         guard count > 0 else { return [] }
         var (estimates, bounds) = ([Estimate](), TopN<Double>(limit: count, by: <))
+        estimates.reserveCapacity(min(2 * count, 256))
         // Some nodes may belong to one document.
         try forEachEstimate(query, from: count, until: { limits, _ in limits.count >= count }) { estimate in
             guard estimate.limits.least <= bounds.bound ?? .infinity else { return }
@@ -81,15 +82,18 @@ struct VectorSearch {
     /// Leaves out the documents that have lost their vectors since the snapshot.
     private func distances(of estimates: [Estimate]) throws -> [Found] {
         guard measure.form == .rounded else { return estimates.map { ($0.address, $0.limits.least) } }
-        let (settings, exact) = (store.settings, store.settings.exactMeasure)
-        let (query, property) = (exact.record(of: vectorClause.vector), snapshot.schema.properties[vectorClause.field])
+        let settings = store.settings
+        let (query, property) = (
+            settings.exactMeasure.record(of: vectorClause.vector), snapshot.schema.properties[vectorClause.field]
+        )
         try budget.spend(estimates.count * 2 * settings.dimension)
-        var rows = estimates.enumerated().map { Row(key: snapshot.key(at: $1.address).array, values: [Value($0)]) }
+        var rows = estimates.enumerated().map {
+            Row(key: snapshot.key(at: $1.address).array, values: [Value($0), .missing])
+        }
         try context.read(&rows, from: 0) { row, document in
-            let distances = settings.vectors(property, of: document).map { vector in
-                exact.record(of: vector).withBytes { record in query.withBytes { exact.distance($0, record) } }
-            }
-            row[1] = distances.min().map(Value.number) ?? .missing
+            row[1] =
+                query.withBytes { settings.distance(from: $0, to: property, of: document) }.map(Value.number)
+                ?? .missing
         }
         return rows.compactMap { row in row[1].number.map { (estimates[row[0].integer].address, $0) } }
     }

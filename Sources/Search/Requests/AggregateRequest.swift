@@ -49,6 +49,7 @@ struct AggregateRequest: IndexRequest {
         var plan = builder.plan
         if let (vectorClause, count) = subquery.query.nearest {
             plan.merge = .nearest(count: count, column: distances[vectorClause])
+            subquery.cut = (.distance(vectorClause: vectorClause), count)
         } else if case .sort(let keys, let limit?) = plan.steps.first, keys.count == 1 {
             subquery.cut = plan.sources[keys[0].column]?.order(isAscending: keys[0].isAscending).map { ($0, limit) }
         }
@@ -129,7 +130,7 @@ struct AggregateRequest: IndexRequest {
         keys.fit()
         let total = plan?.keepsAllDocuments == true ? parts.reduce(0) { $0 + $1.total } : page.count + keys.count
         let table = try ResultTable(page, columns: columns, total: total, budget)
-        var words = setting.words
+        var words = setting.command.arguments.arrays
         words[1] = setting.schema.definition.name
         // Later pages must not depend on a default that has changed.
         words += [Array("DIALECT"), Array("\(plan?.subqueries[0].options.settings.dialect ?? 1)")]
@@ -138,7 +139,7 @@ struct AggregateRequest: IndexRequest {
 
     private func write(_ page: Cursors.KeyPage, of parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws
     {
-        guard paged != nil, parts.allSatisfy(\.knowsPages) else { throw SearchError.replaced }
+        guard paged != nil, !parts.contains(where: \.isOfVersion11) else { throw SearchError.replaced }
         let rows = parts.flatMap { $0.lists.joined() }
         let table = try ResultTable(rows[...], columns: columns, total: page.total, budget)
         table.write(to: reply, cursor: try setting.cursors.finish(page.page))

@@ -4,7 +4,7 @@ internal import ApusCommands
 internal import ApusProtocol
 internal import ApusScatterGather
 
-struct SearchRequest: IndexRequest {
+final class SearchRequest: IndexRequest {
     private struct Options {
         var query: QueryOptions
         var offset = 0
@@ -23,6 +23,11 @@ struct SearchRequest: IndexRequest {
         var highlighter = Highlighter()
 
         init(query: QueryOptions) { self.query = query }
+
+        /// The elements of the reply for one document.
+        var width: Int {
+            1 + (showsScores ? 1 : 0) + (showsPayloads ? 1 : 0) + (showsSortKeys ? 1 : 0) + (hasContent ? 1 : 0)
+        }
     }
 
     private enum Column {
@@ -51,6 +56,7 @@ struct SearchRequest: IndexRequest {
         }
         if let (vectorClause, count) = query.nearest {
             plan.merge = .nearest(count: count, column: Column.firstDistance + vectorClause)
+            subquery.cut = (.distance(vectorClause: vectorClause), count)
         }
         try addOrder(&plan, &subquery, schema)
         if options.showsPayloads { plan.sources.add(.payload, for: Column.payload) }
@@ -158,7 +164,7 @@ struct SearchRequest: IndexRequest {
         plan.steps = [.sort([key], limit: limit), .limit(offset: options.offset, count: options.count)]
     }
 
-    private mutating func addContent(_ plan: inout QueryPlan, _ query: Query, _ schema: Schema) throws {
+    private func addContent(_ plan: inout QueryPlan, _ query: Query, _ schema: Schema) throws {
         let implied = query.vectorClauses.compactMap(\.name) + (options.order.map { [$0.name] } ?? [])
         var names: Set<[UInt8]> = []
         for (property, name) in options.returned ?? implied.map({ ($0, $0) }) where names.insert(name).inserted {
@@ -191,9 +197,8 @@ struct SearchRequest: IndexRequest {
     func write(_ parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws {
         guard let (rows, total) = try plan?.combine(parts, budget) else { return }
         let table = try ResultTable(rows[...], columns: columns, total: total, budget)
-        let greatest = parts.map(\.greatestScore).max() ?? 0
-        let extras = [options.showsScores, options.showsPayloads, options.showsSortKeys, options.hasContent]
-        table.write(to: reply, width: 1 + extras.count { $0 }) { row in
+        let greatest = parts.reduce(0) { max($0, $1.greatestScore) }
+        table.write(to: reply, width: options.width) { row in
             reply.label("id")
             reply.bulk(row.key)
             if options.explainsScores, let query = plan?.subqueries[0].query {

@@ -10,7 +10,7 @@ enum PipelineStep {
     case limit(offset: Int, count: Int)
     case group(Grouping)
 
-    struct SortKey {
+    struct SortKey: Equatable {
         let column: Int
         let isAscending: Bool
     }
@@ -32,7 +32,9 @@ enum PipelineStep {
                 try budget.hold(rows[index][column].byteCount)
             }
         case .filter(let condition): try rows.removeAll { try !condition.evaluate($0, budget).isTrue }
-        case .limit(let offset, let count): rows = Array(rows.dropFirst(offset).prefix(count))
+        case .limit(let offset, let count):
+            rows.removeFirst(min(offset, rows.count))
+            rows.removeLast(max(0, rows.count - count))
         case .sort, .group:
             var sink = Sink(before: self, sharesRows: true)
             try sink.add(exchange(&rows, with: []), budget)
@@ -80,6 +82,7 @@ struct Sink {
 
     mutating func add(_ added: [Row], _ budget: Budget) throws {
         try budget.spend(added.count * (best == nil ? 10 : 100))
+        if best == nil, groups == nil, rows.isEmpty { rows.reserveCapacity(min(added.count, wantedCount)) }
         for row in added where !isFull {
             if try groups?.add(row, budget) != nil { continue }
             guard best?.accepts(row) != false else { continue }

@@ -9,7 +9,7 @@ struct QueryPlan {
     /// How the rows of all shards and subqueries become one list.
     enum Merge {
         case concatenation
-        /// The rows with the least distances in a column.
+        /// The rows with the least distances in a column. Each shard sorts its own, unless it has version 1.1.
         case nearest(count: Int, column: Int)
         case fusion(Fusion)
     }
@@ -60,6 +60,11 @@ struct QueryPlan {
                 statistics: subquery.needsStatistics ? statistics : nil,
                 context
             )
+            if split != nil { part.laterKeys = KeyList() }
+            guard selection.count > 0 else {
+                part.lists.append([])
+                continue
+            }
             var maker = RowMaker(self, selection, subquery, split: split, context)
             var rows = try maker.run()
             if split != nil { part.laterKeys = maker.laterKeys }
@@ -107,18 +112,30 @@ struct QueryPlan {
 
     /// Returns the final rows, and the number of documents that have matched.
     func combine(_ parts: [ShardResult], _ budget: Budget) throws -> (rows: [Row], total: Int) {
-        func list(_ subquery: Int) -> [Row] { parts.flatMap { $0.lists.dropFirst(subquery).first ?? [] } }
+        func list(_ subquery: Int) -> [Row] {
+            func rows(of part: ShardResult) -> [Row] { subquery < part.lists.count ? part.lists[subquery] : [] }
+            return parts.count == 1 ? rows(of: parts[0]) : parts.flatMap(rows)
+        }
         var (rows, total, rest) = (list(0), parts.reduce(0) { $0 + $1.total }, steps.dropFirst(shardStepCount))
         switch merge {
         case .concatenation:
+            // One shard has sorted all rows already.
+            if case .sort = rest.first, parts.count == 1 { rest = rest.dropFirst() }
             guard case .group(let grouping) = preparedStep else { break }
             var groups = Groups(grouping)
             for row in rows { try groups.merge(row, budget) }
             rows = groups.rows
             rest = rest.dropFirst()
         case .nearest(let count, let column):
-            try PipelineStep.sort([.init(column: column, isAscending: true)], limit: count).run(on: &rows, budget)
+            let nearestFirst = [PipelineStep.SortKey(column: column, isAscending: true)]
+            if parts.count > 1 || parts.first?.isOfVersion11 == true {
+                try PipelineStep.sort(nearestFirst, limit: count).run(on: &rows, budget)
+            }
             total = rows.count
+            if case .sort(nearestFirst, let limit) = rest.first {
+                rows.removeLast(max(0, rows.count - (limit ?? .max)))
+                rest = rest.dropFirst()
+            }
         case .fusion(let fusion):
             rows = try fusion.fuse(text: rows, vectors: list(1), budget)
             total = rows.count

@@ -40,7 +40,10 @@ struct RowMaker {
         stored = plan.sources.filter(\.source.isStored)
         indexed = stored.isEmpty ? plan.sources.all : plan.sources.filter { !$0.source.isStored }
         hasFilter = steps.contains(where: \.isFilter)
-        sink = Sink(before: split.map { .limit(offset: 0, count: $0.rowCount) } ?? plan.preparedStep)
+        // A cut gives the rows in the order that the step wants.
+        let step = subquery.cut == nil ? plan.preparedStep : nil
+        sink = Sink(before: split.map { .limit(offset: 0, count: $0.rowCount) } ?? step)
+        batch.reserveCapacity(min(batchLength, selection.count))
     }
 
     mutating func run() throws -> [Row] {

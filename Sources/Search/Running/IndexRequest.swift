@@ -46,30 +46,40 @@ struct RequestSetting {
     let cursors: Cursors
     /// The name of the user.
     let user: [UInt8]
-    /// All words of the command.
-    let words: [[UInt8]]
+    let command: OwnedArguments
     let page: Cursors.KeyPage?
 }
 
 /// A request as a client has sent it. It is parsed again for each attempt, because its index may have changed.
-struct Submission: @unchecked Sendable {
+final class Submission: @unchecked Sendable {
     let type: any IndexRequest.Type
     /// All words of the command.
-    let words: [[UInt8]]
+    private let command: OwnedArguments
     let user: [UInt8]
     /// Set if the request is the read of a cursor.
-    var page: Cursors.KeyPage?
+    private let page: Cursors.KeyPage?
     /// In monotonic milliseconds.
-    let startTime = Budget.now
+    private let startTime = Budget.now
 
+    init(type: any IndexRequest.Type, _ command: OwnedArguments, user: [UInt8], page: Cursors.KeyPage? = nil) {
+        self.type = type
+        self.command = command
+        self.user = user
+        self.page = page
+    }
+
+    var words: [[UInt8]] { command.arguments.arrays }
+    var indexName: [UInt8] { command.arguments[1].array }
     var paging: Paging { page.map { .keys($0.keys) } ?? .first }
 
     /// About the memory that it and its parsed form keep while it waits.
-    var byteCount: Int { (words + (page?.keys ?? [])).reduce(4096) { $0 + 64 + 8 * $1.count } }
+    var byteCount: Int {
+        (page?.keys ?? []).reduce(4096 + 64 * command.arguments.count + 8 * command.byteCount) { $0 + 64 + $1.count }
+    }
 
     var unknownIndex: SearchError {
         page == nil
-            ? type.error(forUnknownIndex: words[1]) : SearchError("The index was dropped while the cursor was idle")
+            ? type.error(forUnknownIndex: indexName) : SearchError("The index was dropped while the cursor was idle")
     }
 
     /// - Returns: also the time at which the request fails, in monotonic milliseconds.
@@ -81,14 +91,13 @@ struct Submission: @unchecked Sendable {
             settings: settings,
             cursors: cursors,
             user: user,
-            words: words,
+            command: command,
             page: page
         )
-        let request = try OptionReader.reading(words, from: 2) { reader in
-            let request = try type.init(&reader, setting)
-            guard reader.isAtEnd else { throw reader.unknownArgument }
-            return request
-        }
+        var reader = OptionReader(command.arguments, from: 2)
+        let request = try type.init(&reader, setting)
+        guard reader.isAtEnd else { throw reader.unknownArgument }
+        extendLifetime(command)
         let timeout = (request.plan?.subqueries.first?.options.settings ?? settings).timeoutMilliseconds
         return (request, timeout == 0 ? .max : startTime + Int64(timeout))
     }

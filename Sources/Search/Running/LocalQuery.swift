@@ -52,7 +52,7 @@ struct LocalQuery: Sendable {
     /// Returns nil if it has written the reply.
     private func attempt(_ call: Call, mayLeave: Bool, _ reply: ReplyBuffer) throws -> Delay? {
         let catalog = call.executor.core.catalog
-        guard let item = catalog.item(named: submission.words[1]),
+        guard let item = catalog.item(named: submission.indexName),
             shardRequest?.fingerprint ?? item.schema.fingerprint == item.schema.fingerprint
         else {
             throw shardRequest == nil ? submission.unknownIndex : SearchError.otherDefinition

@@ -12,7 +12,7 @@ extension ScatterGather {
     static func run(_ submission: Submission, _ call: Call, then conclusion: ((DeferredReply) -> Void)? = nil) {
         run(submission.words, call) { scatterGather in
             let catalog = scatterGather.executor.core.catalog
-            guard let schema = catalog.item(named: submission.words[1])?.schema else { throw submission.unknownIndex }
+            guard let schema = catalog.item(named: submission.indexName)?.schema else { throw submission.unknownIndex }
             var shardRequest = ShardRequest(
                 fingerprint: schema.fingerprint,
                 settings: scatterGather.executor.searchSettings
@@ -22,7 +22,7 @@ extension ScatterGather {
             if request.readsInPages { shardRequest.paging = submission.paging }
             func finish(_ parts: [ShardResult]) {
                 // A node of version 1.1 has sent all its rows, so the others must do the same.
-                if case .first = shardRequest.paging, !parts.allSatisfy(\.knowsPages) {
+                if case .first = shardRequest.paging, parts.contains(where: \.isOfVersion11) {
                     shardRequest.paging = .none
                     scatterGather.collect(shardRequest, then: finish)
                 } else if let conclusion {

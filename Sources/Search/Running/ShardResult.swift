@@ -58,8 +58,8 @@ struct ShardResult {
     var microseconds = 0
     /// The keys of the rows that follow the first page of a cursor.
     var laterKeys: KeyList?
-    /// False for a node of version 1.1.
-    private(set) var knowsPages = true
+    /// Such a node knows no `Paging`.
+    private(set) var isOfVersion11 = false
     /// The `lists` of another node, until `unpackingRows`.
     private var packedLists: [UInt8]?
 
@@ -94,7 +94,7 @@ struct ShardResult {
         microseconds = value[3].integer
         packedLists = value[4].string
         laterKeys = try value[5].string.map(KeyList.init(packed:))
-        knowsPages = value[5] != .missing
+        isOfVersion11 = value[5] == .missing
     }
 
     func unpackingRows(_ budget: Budget) throws -> ShardResult {

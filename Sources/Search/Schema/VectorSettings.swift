@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusJSON
+internal import ApusKernels
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScatterGather
@@ -81,10 +82,35 @@ struct VectorSettings: Equatable {
         }
     }
 
-    /// Returns the valid vectors of a document.
-    func vectors(_ property: Property, of document: StoredDocument) -> [[Double]] {
-        if let (value, _) = document.field(property) { return value.withBytes(vector(of:)).map { [$0] } ?? [] }
-        return (document.matches(property) ?? []).compactMap { $0.numbers.flatMap(vector(of:)) }
+    /// Returns the exact distance of the nearest valid vector of a document.
+    ///
+    /// - Parameter query: a record of `exactMeasure`.
+    func distance(from query: Bytes, to property: Property, of document: StoredDocument) -> Double? {
+        let measure = exactMeasure
+        func distance(to vector: [Double]) -> Double {
+            measure.record(of: vector).withBytes { measure.distance(query, $0) }
+        }
+        guard let (value, _) = document.field(property) else {
+            return document.matches(property)?.compactMap { $0.numbers.flatMap(vector(of:)).map(distance) }.min()
+        }
+        return value.withBytes { blob in
+            guard blob.count == byteCount else { return nil }
+            let direct = element == .float32 ? measure.distance(query, floats: blob) : nil
+            return direct ?? vector(of: blob).map(distance)
+        }
+    }
+}
+
+extension VectorMeasure {
+    /// Compares a record of floats with a vector as a client has sent it, without making a record of that.
+    ///
+    /// - Returns: nil if the vector is too long or too short for sums of floats.
+    fileprivate func distance(_ record: Bytes, floats: Bytes) -> Double? {
+        guard metric == .cosine else { return distance(record, floats) }
+        let squaredLength = Kernels.chosen.dotProduct(ofFloats: floats, floats)
+        guard (1e-30...1e30).contains(squaredLength) else { return nil }
+        let distance = Double(1 - Kernels.chosen.dotProduct(ofFloats: record, floats) / squaredLength.squareRoot())
+        return distance.isNaN ? nil : max(0, distance)
     }
 }
 

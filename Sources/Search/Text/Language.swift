@@ -2,6 +2,7 @@
 
 internal import ApusProtocol
 internal import CApusText
+internal import Synchronization
 
 struct Language: Equatable {
     /// The place in `names`, which is also the number in RDB files.
@@ -31,12 +32,23 @@ struct Language: Equatable {
 
 /// Memory: owns the state of Snowball. Thread: one at a time.
 @safe
-final class Stemmer {
+final class Stemmer: @unchecked Sendable {
     let language: Language
     private let snowball: OpaquePointer?
 
     /// Longer words have no stem, because some algorithms take quadratic time.
     private static let longestWord = 256
+
+    /// A new stemmer costs more than the words of a query. So the last one is kept for the next query.
+    private static let spare = Mutex<Stemmer?>(nil)
+
+    /// Thread: any.
+    static func stem(of word: Bytes, in language: Language) -> [UInt8]? {
+        let kept = spare.withLockIfAvailable { $0.take() } ?? nil
+        let stemmer = kept?.language == language ? kept : Stemmer(language)
+        defer { _ = spare.withLockIfAvailable { $0 = stemmer } }
+        return stemmer?.stem(of: word)
+    }
 
     init(_ language: Language) {
         self.language = language

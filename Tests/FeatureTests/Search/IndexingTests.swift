@@ -61,6 +61,20 @@ import Testing
         }
     }
 
+    @Test func `finds a phrase where a model does, also with repeated words`() {
+        var (node, random) = (QueryNode("FT.CREATE i STOPWORDS 0 SCHEMA t TEXT NOSTEM"), SplitMix(state: 5))
+        func words(_ count: Int) -> [String] { (0..<count).map { _ in "w\(Int.random(in: 0..<3, using: &random))" } }
+        let texts = (0..<300).map { words(1 + $0 % 12) }
+        for (number, text) in texts.enumerated() { node.call("HSET \(number) t", text.joined(separator: " ")) }
+
+        for phrase in (0..<40).map({ words(2 + $0 % 4) }) {
+            let wanted = texts.indices.filter { number in
+                texts[number].indices.contains { texts[number][$0...].starts(with: phrase) }
+            }
+            #expect(node.keys("\"\(phrase.joined(separator: " "))\"") == wanted.map { "\($0)" }.sorted())
+        }
+    }
+
     @Test func `takes no memory for the fields that a document lacks`() {
         func byteCount(fieldCount: Int) -> Int {
             let fields = (0..<fieldCount).map { "f\($0) NUMERIC" }.joined(separator: " ")
