@@ -1,6 +1,8 @@
 """Search in a cluster: each node answers for all shards, and each document counts once while slots move."""
 
 import itertools
+import signal
+import time
 
 import pytest
 
@@ -215,6 +217,20 @@ class TestOptions:
             wait_for_value([], lambda node=node: run(node, "FT._LIST"), PATIENCE)
         wait_for_value([b"{b}other"], lambda: run(gateway, "KEYS *"), PATIENCE)
         wait_for_value([1, 0, 0], lambda: [run(cluster.replica(shard), "DBSIZE") for shard in range(3)], PATIENCE)
+
+    def test_an_import_keeps_a_temporary_index_in_use(self, start, cluster):
+        source = start("apus", "--repl-diskless-sync-delay", 0, "--import-mode", "yes")
+        run(source, "FT.CREATE i TEMPORARY 5 SCHEMA t TEXT", "HSET a t x1")
+        process = tool.launch("import", source, "--node", cluster.primaries[0], "--flush", "--yes")
+        try:
+            assert any("Press Ctrl-C" in line for line in process.stdout)
+
+            time.sleep(7)
+
+            assert found(cluster.primaries[0], "x1") == ["a"]
+        finally:
+            process.send_signal(signal.SIGINT)
+            process.communicate(timeout=60)
 
     def test_the_tool_imports_the_options_and_the_dictionaries(self, start, cluster):
         source, gateway = start("apus", "--repl-diskless-sync-delay", 0), cluster.primaries[0].gateway

@@ -55,6 +55,7 @@ extension CopyTarget {
     func adopt(_ definitions: Definitions, replacesUnknown: Bool = false) throws -> Bool {
         guard !definitions.isEmpty else { return true }
         let (writer, survey) = (try KeyWriter(entry: cluster.entry, cluster.access), try cluster.steadySurvey())
+        try indexKeeper.keep(definitions.indexes)
         var wanting: [Definitions.Index] = []
         for index in definitions.indexes {
             let found = try likenesses(of: index, in: survey)

@@ -10,10 +10,12 @@ struct CopyTarget: Sendable {
     let cluster: RemoteCluster
     let options: CopyOptions
     let rights: TargetRights
+    let indexKeeper: IndexKeeper
 
     init(_ cluster: RemoteCluster, _ options: CopyOptions) throws {
         self.cluster = cluster
         self.options = options
+        indexKeeper = IndexKeeper(cluster)
         survey = try Self.wholeSurvey(of: cluster)
         rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, flushing: options.flushes)
         guard flushes, try !cluster.connection(to: survey.owners[0]).attempt("FT._LIST").elements.isEmpty else {

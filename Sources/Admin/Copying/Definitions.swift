@@ -10,6 +10,7 @@ struct Definitions: Sendable {
         var name: [UInt8] { commands[0].words[1] }
         var aliases: [[UInt8]] { commands.filter { $0.words[0] == "FT.ALIASUPDATE".requestBytes }.map { $0.words[1] } }
         var title: String { "the index \(Key(database: 0, name: name))" }
+        var isTemporary: Bool { commands[0].words.dropFirst(2).contains("TEMPORARY".requestBytes) }
         var prefixes: ArraySlice<[UInt8]> { commands[0].words[prefixPlaces] }
 
         /// The places of the prefixes in the first command.
