@@ -38,7 +38,10 @@ final class ShapeQuery {
         if let known = geometries[distance] { return known }
         try budget.spend(Self.workPerPoint * shape.pointCount)
         let geometry = try Geometry(shape.moved(by: distance), in: context)
-        if distance == 0 { try geometry.check() }
+        if distance == 0 {
+            try shape.checkTangles()
+            try geometry.check()
+        }
         geometries[distance] = geometry
         return geometry
     }

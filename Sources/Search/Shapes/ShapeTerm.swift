@@ -20,7 +20,10 @@ struct ShapeTerm {
     static func tail(of text: Bytes, in system: CoordinateSystem) throws -> [UInt8] {
         let shape = try Shape(text: text, in: system)
         let flat = try shape.flattened(from: system)
-        if !shape.isPoint { try Geometry(flat, in: try GeometryContext()).check() }
+        if !shape.isPoint {
+            try flat.checkTangles()
+            try Geometry(flat, in: try GeometryContext()).check()
+        }
         let (box, height) = (flat.box, flat.box.greatest.y - flat.box.least.y)
         var tail = start(ofClass: height == 0 ? 0 : UInt8(clamping: Int(height.exponent) + classOfOne), y: box.least.y)
         tail.append(sortable: box.least.x)
