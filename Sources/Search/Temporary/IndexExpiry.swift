@@ -1,7 +1,8 @@
 // Removes TEMPORARY indexes that nobody uses, together with the keys of their documents.
 //
 // Only primaries do this. With shared definitions, they agree first (`IdleVotes`), and one removes the definition.
-// Each primary deletes its own keys when that removal arrives, unless it has used the index since its vote.
+// Each primary deletes its own keys when that removal arrives, if it can see the decision itself. A client may have
+// removed the definition instead, and may want to keep the keys.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -12,9 +13,22 @@ internal import Synchronization
 
 /// Thread: the first worker.
 final class IndexExpiry: Sendable {
+    /// This node's part in a vote whose numbers it has all seen.
+    private struct Agreement {
+        let period: UInt64
+        /// In monotonic milliseconds.
+        let time: Int64
+        let votes: IdleVotes
+        /// The names of the entries of the other primaries.
+        let otherNames: [[UInt8]]
+        let isDecided: Bool
+    }
+
     private struct State {
-        /// By the fingerprint of an index: the idle period in which this node has seen all votes, and when it last did.
-        var agreements: [UInt64: (period: UInt64, time: Int64)] = [:]
+        /// By the fingerprint of an index.
+        var agreements: [UInt64: Agreement] = [:]
+        /// In monotonic milliseconds.
+        var lastTick = Budget.now
         /// Whether this node has published votes, or is about to.
         var hasVotes = false
         /// Whether a shared change of this node is under way.
@@ -24,16 +38,27 @@ final class IndexExpiry: Sendable {
     /// Other primaries take their votes back after a removal, which this node may learn first.
     private static let agreementMilliseconds: Int64 = 10_000
 
+    /// After a longer gap between two ticks, the node has not served its clients.
+    private static let stallMilliseconds: Int64 = 2000
+
     private let state = Mutex(State())
 
     /// - Parameter items: the temporary indexes.
     func tick(_ items: [Catalog.Item], _ shared: SharedDefinitions, _ executor: Executor) {
-        guard !items.isEmpty || state.withLock({ $0.hasVotes }) else { return }
+        let now = Budget.now
+        let (hasVotes, hasStalled) = state.withLock {
+            ($0.hasVotes, now - exchange(&$0.lastTick, with: now) > Self.stallMilliseconds)
+        }
+        guard !items.isEmpty || hasVotes else { return }
         let conditions = executor.core.conditions.current
         // Another server may be in use meanwhile. The time begins when this node takes over.
         let isFollowing = conditions.isReplica || conditions.isImporting || executor.core.isLoadingKeys
+        // Clients may want to use an index, but cannot.
+        let isUnavailable =
+            hasStalled || conditions.lazyExpiry != .remove || conditions.writeRefusal != nil || conditions.hasSlowScript
+            || conditions.slotMap?.health == .fail || executor.hasLeaseEnded
         let items = items.filter { item in
-            let isInUse = isFollowing || !item.index.isComplete
+            let isInUse = isFollowing || isUnavailable || !item.index.isComplete
             if isInUse { item.index.idleTimer?.renew() }
             return !isInUse
         }
@@ -72,12 +97,24 @@ final class IndexExpiry: Sendable {
         for item in items { periods[item.schema.fingerprint] = item.idlePeriod }
         if !periods.isEmpty, !map.isPrimary || !map.hasSlots { periods = [:] }
         let owners = periods.isEmpty ? [] : Set((0..<slotCount).lazy.compactMap(map.owner(of:))).subtracting([.myself])
-        let others = owners.map { IdleVotes(encoded: map.member($0).flatMap { shared[name(of: $0.id)] ?? nil }) }
+        // An unknown owner gets a name that no entry has.
+        let otherNames = owners.map { map.member($0).map { name(of: $0.id) } ?? IdleVotes.namePrefix }
+        let others = otherNames.map { IdleVotes(encoded: shared[$0] ?? nil) }
         let (votes, ownName) = (IdleVotes(idle: periods, others: others), name(of: ownID))
         let expired = items.map(\.schema).filter { mayDecide && votes.isDecided($0.fingerprint, others: others) }
         let isDue = state.withLock { state in
             state.agreements = state.agreements.filter { Budget.now - $0.value.time < Self.agreementMilliseconds }
-            for (index, period) in periods where votes.isReady(index) { state.agreements[index] = (period, Budget.now) }
+            for (index, period) in periods where votes.isReady(index) {
+                let wasDecided = state.agreements[index].map { $0.period == period && $0.isDecided } ?? false
+                let isDecided = wasDecided || votes.isDecided(index, others: others)
+                state.agreements[index] = Agreement(
+                    period: period,
+                    time: Budget.now,
+                    votes: votes,
+                    otherNames: otherNames,
+                    isDecided: isDecided
+                )
+            }
             state.hasVotes = !periods.isEmpty || state.isSharing || shared[ownName] ?? nil != nil
             let hasNews = !expired.isEmpty || shared[ownName] ?? nil != votes.encoded
             return hasNews && !exchange(&state.isSharing, with: true)
@@ -105,6 +142,10 @@ final class IndexExpiry: Sendable {
             guard let agreement = state.withLock({ $0.agreements[item.schema.fingerprint] }),
                 agreement.period == item.idlePeriod, Self.mayRemoveKeys(call.executor)
             else { continue }
+            let others = agreement.otherNames.map { IdleVotes(encoded: shared[$0] ?? nil) }
+            guard agreement.isDecided || agreement.votes.isDecided(item.schema.fingerprint, others: others) else {
+                continue
+            }
             Self.removeKeys(of: item, call)
         }
     }
