@@ -31,6 +31,16 @@ import Testing
     ])
     func `counts only the rows that a query keeps`(line: String) { #expect(node.call(line).error == nil) }
 
+    @Test func `refuses one row that repeats a value, or all parts of a document`() {
+        let aliases = (0..<400).map { "@t AS t\($0)" }.joined(separator: " ")
+        let nested =
+            String(repeating: "[", count: 100) + "\"\(text)\(text)\(text)\"" + String(repeating: "]", count: 100)
+        for line in ["FT.CREATE j ON JSON SCHEMA $.t TAG", "JSON.SET j $ \(nested)"] { node.call(line) }
+
+        #expect(node.call("FT.AGGREGATE i @n:[0,0] LOAD 1200 \(aliases)") == QueryNode.refusal)
+        #expect(node.call("FT.SEARCH j * RETURN 1 $..* DIALECT 3") == QueryNode.refusal)
+    }
+
     @Test func `suffices for the export of a larger index`() {
         let first = node.call("FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 50")
 

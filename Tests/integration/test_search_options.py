@@ -191,6 +191,17 @@ class TestShapes:
         assert is_error(reply, "Invalid geoshape") and found(server, "*") == []
         assert pairs(pairs(run(server, "FT.INFO i"))["Index Errors"])["last indexing error"] == reply
 
+    def test_a_polygon_whose_check_takes_quadratic_time_is_refused(self, server):
+        comb = [f"{n} 0, {n + 10**6} {10**6}" for n in range(2000)]
+        circle = [f"{math.cos(n / 1000 * math.pi)} {math.sin(n / 1000 * math.pi)}" for n in range(2000)]
+        run(server, "FT.CREATE i SCHEMA s GEOSHAPE FLAT")
+
+        server.call("HSET", "comb", "s", f"POLYGON(({', '.join(comb)}, 2000 0, 2000 -1, 0 -1, 0 0))")
+        server.call("HSET", "circle", "s", f"POLYGON(({', '.join(circle)}, {circle[0]}))")
+
+        assert found(server, "*") == ["circle"]
+        assert b"overlapping" in pairs(pairs(run(server, "FT.INFO i"))["failed_documents"][0])["reason"]
+
     def test_random_shapes_get_a_reply(self, server):
         chance = random.Random(4)
         numbers = "0 -0 1 2 -3 45 89.9999999 90 -90 179.9999999 180 -180 120 -120 1e-320 1e-17 1e100 -1e100".split()
@@ -302,6 +313,16 @@ class TestDefinitions:
             wait_for_value((["kept"], [b"b", b"c"]), lambda each=each: state(each), PATIENCE)
         node.restart()
         assert state(node) == (["kept"], [b"b", b"c"])
+
+    def test_the_time_of_a_temporary_index_does_not_run_during_a_pause(self, start):
+        node = start("apus")
+        run(node, "HSET a t x", "FT.CREATE i TEMPORARY 4 SCHEMA t TEXT", "CLIENT PAUSE 60000 WRITE")
+
+        time.sleep(4.5)
+        run(node, "CLIENT UNPAUSE")
+        time.sleep(0.4)
+
+        assert found(node, "*") == ["a"]
 
     def test_a_temporary_index_needs_the_right_to_write_its_keys(self, server):
         run(server, "ACL SETUSER writer on nopass ~own:* ~exact %R~* +@search")

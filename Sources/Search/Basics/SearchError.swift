@@ -18,6 +18,7 @@ extension TextError {
 
     static let unknownIndex = Self("Unknown Index name")
     static let unknownCursor = Self("Cursor not found")
+    static let droppedIndex = Self("The index was dropped while the cursor was idle")
     /// No reply: the work starts again on a thread of its own.
     static let takesLong = Self("ERR The query takes long")
     static let malformedIndex = Self("ERR The data of an index are malformed")

@@ -134,7 +134,10 @@ struct AggregateRequest: IndexRequest {
         words[1] = setting.schema.definition.name
         // Later pages must not depend on a default that has changed.
         words += [Array("DIALECT"), Array("\(plan?.subqueries[0].options.settings.dialect ?? 1)")]
-        table.write(to: reply, cursor: try open(.keys(keys, words: words, total: total), budget))
+        table.write(
+            to: reply,
+            cursor: try open(.keys(keys, words: words, setting.schema.definition, total: total), budget)
+        )
     }
 
     private func write(_ page: Cursors.KeyPage, of parts: [ShardResult], to reply: ReplyBuffer, _ budget: Budget) throws

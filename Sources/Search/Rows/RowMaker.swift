@@ -133,9 +133,14 @@ extension Context {
         from start: Int,
         _ subquery: Subquery
     ) throws {
-        try read(&rows, from: start) { [hasAllMatches = subquery.options.settings.dialect >= 3] row, document in
+        let (budget, hasAllMatches) = (budget, subquery.options.settings.dialect >= 3)
+        try read(&rows, from: start) { row, document in
+            // The row is counted when it is complete, but it may name one large value thousands of times.
+            let before = budget.heldByteCount
+            defer { budget.release(budget.heldByteCount - before) }
             for case (let column, .stored(let property, let form)) in sources {
-                row[column] = try document.value(property, as: form)
+                row[column] = try document.value(property, as: form, budget)
+                if form != .allMatches { try budget.hold(row[column].byteCount) }
             }
             if all { row.fields = document.allFields(hasAllMatches: hasAllMatches) }
         }

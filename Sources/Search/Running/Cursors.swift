@@ -15,7 +15,7 @@ final class Cursors: Sendable {
         enum Rest {
             case rows(ResultTable)
             /// - Parameter words: those of the FT.AGGREGATE, with the name of the index in place of an alias.
-            case keys(KeyList, words: [[UInt8]], total: Int)
+            case keys(KeyList, words: [[UInt8]], Definition, total: Int)
         }
 
         let rest: Rest
@@ -51,6 +51,8 @@ final class Cursors: Sendable {
     struct KeyPage {
         let page: Page
         let keys: [[UInt8]]
+        /// That of the index when the cursor was created.
+        let definition: Definition
         let total: Int
     }
 
@@ -66,7 +68,7 @@ final class Cursors: Sendable {
         case .rows(let table):
             guard !table.rows.isEmpty else { return 0 }
             try reservation.grow(by: table.byteCount)
-        case .keys(let keys, let words, _):
+        case .keys(let keys, let words, _, _):
             guard keys.count > 0 else { return 0 }
             try reservation.grow(by: words.reduce(keys.bytes.count) { $0 + 48 + $1.count })
         }
@@ -98,11 +100,11 @@ final class Cursors: Sendable {
             table.rows = rest.prefix(cursor.count)
             let range = cursor.position..<cursor.position + table.rows.count
             return (Page(id: id, range: range, isLast: rest.count <= cursor.count), .rows(table))
-        case .keys(let list, let words, let total):
+        case .keys(let list, let words, let definition, let total):
             // A page has no more rows than any other reply.
             let (keys, end) = list.keys(from: cursor.position, limit: min(cursor.count, QueryPlan.rowLimit))
             let page = Page(id: id, range: cursor.position..<end, isLast: end == list.bytes.count)
-            return (page, .query(words: words, KeyPage(page: page, keys: keys, total: total)))
+            return (page, .query(words: words, KeyPage(page: page, keys: keys, definition: definition, total: total)))
         }
     }
 

@@ -78,14 +78,14 @@ final class Submission: @unchecked Sendable {
     }
 
     var unknownIndex: SearchError {
-        page == nil
-            ? type.error(forUnknownIndex: indexName) : SearchError("The index was dropped while the cursor was idle")
+        page == nil ? type.error(forUnknownIndex: indexName) : .droppedIndex
     }
 
     /// - Returns: also the time at which the request fails, in monotonic milliseconds.
     func parse(for schema: Schema, _ settings: SearchSettings, _ cursors: Cursors) throws -> (
         request: any IndexRequest, deadline: Int64
     ) {
+        guard page.map({ schema.definition.continues($0.definition) }) ?? true else { throw SearchError.droppedIndex }
         let setting = RequestSetting(
             schema: schema,
             settings: settings,
@@ -109,5 +109,13 @@ extension DeferredReply {
         let budget = Budget(isQuick: false, deadline: deadline, memory: memory) { isAbandoned }
         try budget.checkTime()
         return budget
+    }
+}
+
+extension Definition {
+    /// Whether it has the documents and the fields of a former one, as after FT.ALTER or a new alias.
+    fileprivate func continues(_ former: Definition) -> Bool {
+        isJSON == former.isJSON && prefixes == former.prefixes && filter == former.filter
+            && fields.starts(with: former.fields)
     }
 }

@@ -63,7 +63,9 @@ struct StoredDocument {
     }
 
     /// Returns the first value of a property.
-    func value(_ property: Property, as form: Source.StoredForm = .text) throws -> Value {
+    ///
+    /// - Parameter budget: is told of each match before the next one is copied. The caller releases that memory.
+    func value(_ property: Property, as form: Source.StoredForm = .text, _ budget: Budget? = nil) throws -> Value {
         if property.isKey { return .text(key.array) }
         guard property.path != nil else {
             return field(property).map { form.apply(to: .text($0.value.withBytes(\.array))) } ?? .missing
@@ -73,7 +75,15 @@ struct StoredDocument {
         }
         guard let first = matches.first.map(Value.init) else { return .missing }
         guard form == .allMatches else { return form.apply(to: first) }
-        return .matches(first: first, array: [0x5B] + matches.map(\.text).joined(separator: [0x2C]) + [0x5D])
+        var array: [UInt8] = []
+        for text in matches.lazy.map(\.text) {
+            try budget?.spend(10 + text.count / 8)
+            try budget?.hold(1 + text.count)
+            array.append(array.isEmpty ? 0x5B : 0x2C)
+            array += text
+        }
+        array.append(0x5D)
+        return .matches(first: first, array: array)
     }
 
     /// Returns the names and values of all fields in turn. A JSON document has the one field `$`.

@@ -54,6 +54,8 @@ import Testing
 
         node.call("FT.DROPINDEX i")
         #expect(node.call("FT.CURSOR READ a \(id)").error == "The index was dropped while the cursor was idle")
+        node.call("FT.CREATE i PREFIX 1 other SCHEMA n NUMERIC")
+        #expect(node.call("FT.CURSOR READ a \(id)").error == "The index was dropped while the cursor was idle")
         #expect(node.call("FT.CURSOR DEL a \(id)") == "OK" && node.queryBytes == 0)
     }
 }
