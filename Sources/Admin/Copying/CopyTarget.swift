@@ -7,7 +7,7 @@ internal import Glibc
 
 struct CopyTarget: Sendable {
     let survey: Survey
-    let cluster: RemoteCluster
+    private(set) var cluster: RemoteCluster
     let options: CopyOptions
     let rights: TargetRights
     let indexKeeper: IndexKeeper
@@ -22,6 +22,13 @@ struct CopyTarget: Sendable {
             return
         }
         try rights.requireOnAll([["FT._DROPINDEXIFX", "\0"]])
+    }
+
+    /// The same target for another thread, which must not share a connection with this one.
+    var withOwnConnections: CopyTarget {
+        var copy = self
+        copy.cluster = RemoteCluster(entry: cluster.entry, cluster.access)
+        return copy
     }
 
     var flushes: Bool { options.flushes }

@@ -139,7 +139,8 @@ final class IndexCreation: Sendable {
     private let target: CopyTarget
     private let isDone = Mutex(false)
 
-    init(_ target: CopyTarget) { self.target = target }
+    /// The main thread watches the cluster meanwhile.
+    init(_ target: CopyTarget) { self.target = target.withOwnConnections }
 
     func adopt(_ definitions: Definitions) throws {
         try isDone.withLock { if !exchange(&$0, with: true) { try target.adopt(definitions) } }
