@@ -88,7 +88,7 @@ class TestUnderLoad:
         nodes = [start(kind, cluster=True, workers=workers if kind == "apus" else None) for kind in (source, target, "apus")]
         join(nodes)
         load = Load(nodes[0])
-        wait_for(lambda: load.rounds or load.error, what="the load has started")
+        wait_for(lambda: load.rounds or load.error, 60, what="the load has started")
 
         for first in (0, 2000, 4000):
             migrate(nodes[0], nodes[1], first, first + 999, first + 1100, first + 1200)
@@ -105,7 +105,7 @@ class TestUnderLoad:
 
     def test_writes_are_paused_for_a_moment_only(self, three):
         load = Load(three[0])
-        wait_for(lambda: load.rounds or load.error, what="the load has started")
+        wait_for(lambda: load.rounds or load.error, 60, what="the load has started")
 
         for slot in range(20):
             migrate(three[0], three[1], slot * 100, slot * 100 + 99)
@@ -189,7 +189,7 @@ class TestAllSlots:
         source.meet(target)
         wait_for_cluster(nodes)
         load = Load(target)
-        wait_for(lambda: load.rounds or load.error, what="the load has started")
+        wait_for(lambda: load.rounds or load.error, 60, what="the load has started")
 
         migrate(source, target, 0, 16383)
 

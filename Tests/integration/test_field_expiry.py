@@ -1,6 +1,7 @@
 """Expiry of hash fields: HEXPIRE and its siblings, HSETEX, HGETEX and HGETDEL return the same replies as Valkey 9.1."""
 
 import itertools
+import re
 import time
 
 import pytest
@@ -254,12 +255,12 @@ def info(node, section):
 def test_fields_expire_without_a_command_and_the_last_removes_its_key(limited, count):
     limited.call("FLUSHALL")
     limited.call("CONFIG", "RESETSTAT")
-    for number in range(10):
-        words = [word for field in range(count) for word in (f"f{field}", "v")]
-        limited.call("HSETEX", f"h{number}", "PX", "300", "FIELDS", count, *words)
-        if number % 2:
-            limited.call("HSET", f"h{number}", "stays", "v")
-    assert info(limited, "keyspace")["db0"]["keys_with_volatile_items"] == 10
+    words = [word for field in range(count) for word in (f"f{field}", "v")]
+    writes = [("HSETEX", f"h{number}", "PX", "300", "FIELDS", count, *words) for number in range(10)]
+    writes += [("HSET", f"h{number}", "stays", "v") for number in range(1, 10, 2)]
+    with limited.wire() as wire:  # No field expires within a transaction.
+        *_, keyspace = wire.pipeline([("MULTI",), *writes, ("INFO", "keyspace"), ("EXEC",)])[-1]
+    assert re.search(rb"keys_with_volatile_items=10\b", keyspace)
 
     wait_for(lambda: limited.call("DBSIZE") == 5, what="keys without fields are removed")
     wait_for(lambda: info(limited, "stats")["expired_fields"] == 10 * count, what="all volatile fields are counted as expired")

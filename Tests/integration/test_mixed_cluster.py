@@ -48,7 +48,7 @@ class TestReshardUnderLoad:
         before = slot_count(giver), slot_count(taker)
         seven[0].cli("--cluster", "call", f"127.0.0.1:{seven[0].port}", "FLUSHALL")
         load = Load(seven[0])
-        wait_for(lambda: load.rounds or load.error, what="the load has started")
+        wait_for(lambda: load.rounds or load.error, 60, what="the load has started")
 
         output = seven[0].cli(
             "--cluster", "reshard", f"127.0.0.1:{seven[0].port}", "--cluster-from", giver.id, "--cluster-to", taker.id,

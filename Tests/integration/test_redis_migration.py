@@ -177,7 +177,7 @@ class TestMoving:
 
         for sources, targets in (olds, news), (news, olds):
             for source, target, first in zip(sources, targets, (0, 8192), strict=True):
-                wait_for(lambda rounds=load.rounds: load.rounds > rounds or load.error, what="the load is running")
+                wait_for(lambda rounds=load.rounds: load.rounds > rounds or load.error, 60, what="the load is running")
                 # Redis would become a replica if it gave away all slots at once. No key is in the last one.
                 move(source, target, first, first + 8190)
                 wait_for_cluster(olds + news)

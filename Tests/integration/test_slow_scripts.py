@@ -34,6 +34,7 @@ def kill(node, wire, container="SCRIPT"):
     assert (before, after) == ("PONG", b"after") and killed.startswith("ERR Script killed by user")
 
 
+@pytest.mark.alone
 def test_no_script_survives_script_kill(node):
     for script in [
         LOOP, f"while true do pcall(function() {LOOP} end) end", f"return pcall(function() {LOOP} end)",
