@@ -55,7 +55,10 @@ struct HybridRequest: IndexRequest {
         var plan = try pipeline(steps, options, schema)
         fusion.normalizesText = options.scorer == .normalizedBM25
         plan.sources.add(.score, for: Fusion.Column.textScore)
-        plan.sources.add(.distance(vectorClause: subqueries[1].query.vectorClauses.count - 1), for: Fusion.Column.vectorScore)
+        plan.sources.add(
+            .distance(vectorClause: subqueries[1].query.vectorClauses.count - 1),
+            for: Fusion.Column.vectorScore
+        )
         plan.subqueries = subqueries
         plan.merge = .fusion(fusion)
         self.plan = plan
