@@ -112,7 +112,7 @@ private func mutations(of bytes: [UInt8], count: Int) -> [[UInt8]] {
     private var store: VectorStore
 
     init() throws {
-        settings = try #require(definition(sample).fields.last?.vector)
+        settings = try #require(definition(sample).fields.lazy.compactMap(\.vector).first)
         store = VectorStore(settings)
         for vector in records { _ = store.replace([], by: [settings.measure.record(of: vector)], of: 1) }
     }
