@@ -138,7 +138,7 @@ final class Cursors: Sendable {
     }
 }
 
-/// What a request for a cursor wants from a shard.
+/// The rows that a request for a cursor wants from a shard.
 enum Paging {
     /// All rows. A node of version 1.1 always answers so.
     case none

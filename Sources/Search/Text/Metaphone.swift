@@ -6,7 +6,7 @@
 internal import ApusProtocol
 
 struct Metaphone {
-    /// What the letters at the offset add to the code, and how many they are.
+    /// The code of the letters at the offset, and their number.
     private typealias Step = (code: StaticString, letterCount: Int)
 
     /// A document has no code for a word of fewer bytes.
