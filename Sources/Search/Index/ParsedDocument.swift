@@ -59,7 +59,7 @@ struct ParsedDocument {
         if let property = schema.scoreProperty, let number = value(property, of: document).number {
             score = Float(number).isFinite ? Double(Float(number)) : nil
         }
-        if let property = schema.payloadProperty, case .text(let text) = value(property, of: document) {
+        if let property = schema.payloadProperty, let text = value(property, of: document).string {
             payload = text.count <= Self.byteLimit ? text : nil
         }
     }

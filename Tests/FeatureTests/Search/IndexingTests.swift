@@ -175,6 +175,12 @@ import Testing
         #expect(column("FILTER @p>100", "p") == [dialect < 3 ? "200" : "[200]"])
     }
 
+    @Test(arguments: ["7", "1.5", "9007199254740993"]) func `takes the text of a number as a payload`(number: String) {
+        let node = QueryNode("FT.CREATE i ON JSON PAYLOAD_FIELD $.p SCHEMA $.t TAG", #"JSON.SET k $ {"p":\#(number)}"#)
+
+        #expect(node.call("FT.SEARCH i * NOCONTENT WITHPAYLOADS") == ["1", "k", .text(number)])
+    }
+
     @Test func `keeps large integers apart, with all their digits`() {
         let (node, ids) = (QueryNode("FT.CREATE i ON JSON SCHEMA $.t TAG"), ["9007199254740992", "9007199254740993"])
         for id in ids { node.call(#"JSON.SET k\#(id) $ {"id":\#(id)}"#) }
