@@ -79,9 +79,7 @@ extension Executor {
 
     /// Ends the sessions whose commands wait in vain, because their clients have left. Called at each tick.
     public func endAbandonedWaits() {
-        let abandoned = waitingRoom.sessionsAwaitingConditions.filter(isAbandoned)
-        waitingRoom.remove(abandoned)
-        abandoned.forEach(resume)
+        waitingRoom.takeSessionsAwaitingConditions(where: isAbandoned).forEach(resume)
     }
 
     /// One server would run a command that waits only for other commands, so such a one stays.

@@ -8,7 +8,9 @@ internal import ApusProtocol
 struct WaitingRoom {
     // The sessions whose next command has not begun, in the order in which they came.
     private var untilNextTurn: [Session] = []
-    private var untilConditionsChange: [Session] = []
+    /// These leave one by one as they get their locks, so their order is a number.
+    private var untilConditionsChange: [ObjectIdentifier: (arrival: Int, session: Session)] = [:]
+    private var arrivalCount = 0
     /// Invariant: contains exactly those waits of this worker's sessions that have a deadline.
     private var deadlines = Deadlines<Wait>()
     /// The replies of paused transactions that must not continue during a pause of writes.
@@ -23,27 +25,25 @@ struct WaitingRoom {
     var hasBusySessions: Bool { !untilNextTurn.isEmpty }
 
     mutating func postpone(_ session: Session, for reason: Postponement) {
-        if reason == .busy { untilNextTurn.append(session) } else { untilConditionsChange.append(session) }
+        guard reason != .busy else { return untilNextTurn.append(session) }
+        arrivalCount += 1
+        untilConditionsChange[ObjectIdentifier(session)] = (arrivalCount, session)
     }
 
     mutating func remove(_ session: Session, postponedFor reason: Postponement) {
         if reason == .busy {
             untilNextTurn.removeAll { $0 === session }
         } else {
-            untilConditionsChange.removeAll { $0 === session }
+            untilConditionsChange[ObjectIdentifier(session)] = nil
         }
     }
 
-    var sessionsAwaitingConditions: [Session] { untilConditionsChange }
-
-    /// Removes some of `sessionsAwaitingConditions`.
-    mutating func remove(_ sessions: [Session]) {
-        let ids = Set(sessions.map(\.id))
-        untilConditionsChange.removeAll { ids.contains($0.id) }
-    }
-
     mutating func takeBusySessions() -> [Session] { exchange(&untilNextTurn, with: []) }
-    mutating func takeSessionsAwaitingConditions() -> [Session] { exchange(&untilConditionsChange, with: []) }
+    mutating func takeSessionsAwaitingConditions(where isTaken: (Session) -> Bool = { _ in true }) -> [Session] {
+        let taken = untilConditionsChange.values.filter { isTaken($0.session) }.sorted { $0.arrival < $1.arrival }
+        for (_, session) in taken { untilConditionsChange[ObjectIdentifier(session)] = nil }
+        return taken.map(\.session)
+    }
 
     // MARK: Deadlines
 

@@ -2,16 +2,26 @@
 //
 // A command needs its keys for a moment only, so it passes whenever they are free. A transaction also lets everyone go
 // first who waits for one of its keys. So neither starves.
+//
+// Such a transaction follows the last of those before it, and is looked at again only when that one leaves. So a long
+// queue at one key costs each of its waiters no more than a short one.
 
 internal import ApusEngine
 
 struct LockQueue {
+    /// Numbers the requests in the order of their arrival.
+    private typealias Ticket = Int
+
     private struct Request {
         let waiter: SessionAddress
         let locks: LockSet
         let holds: Bool
         /// When the waiter was told to try again.
         var calledAt: Int64?
+        var previous: Ticket?
+        var next: Ticket?
+        /// The later requests that wait for this one. Some may have left.
+        var followers: [Ticket] = []
     }
 
     /// A waiter that was called but does not come, for example because its slot has moved, then loses its place.
@@ -19,8 +29,12 @@ struct LockQueue {
 
     private var locked = LockCounts()
     private var awaited = LockCounts()
-    private var queue: [Request] = []
-    private var waiters: Set<SessionAddress> = []
+    private var queue: [Ticket: Request] = [:]
+    private var tickets: [SessionAddress: Ticket] = [:]
+    private var ticketCount = 0
+    private var last: Ticket?
+    /// The requests that wait only for locks. Some may have left.
+    private var front: [Ticket] = []
     private var called: [SessionAddress] = []
 
     var waitingCount: Int { queue.count }
@@ -30,24 +44,22 @@ struct LockQueue {
 
     /// Returns whether the keys may be used or locked now. If not, a waiter that `waits` gets or keeps a place.
     mutating func admit(_ locks: LockSet, for waiter: SessionAddress, holds: Bool, waits: Bool, at now: Int64) -> Bool {
-        assert(waiters.count == queue.count, "a session waits in one place")
-        var request = waiters.contains(waiter) ? queue.firstIndex { $0.waiter == waiter } : nil
-        if let index = request, queue[index].locks != locks || queue[index].holds != holds || !waits {
+        assert(tickets.count == queue.count, "a session waits in one place")
+        var request = tickets[waiter].flatMap { queue[$0] }
+        if let former = request, former.locks != locks || former.holds != holds || !waits {
             leave(waiter, at: now)
             request = nil
         }
-        let isBehindOthers = holds && (request.map { queue[$0].calledAt == nil } ?? awaited.overlaps(locks))
+        let isBehindOthers = holds && (request.map { $0.calledAt == nil } ?? awaited.overlaps(locks))
         guard locked.overlaps(locks) || isBehindOthers else {
             if holds { locked.add(locks) }
             if request != nil { leave(waiter, at: now) }
             return true
         }
-        if let request {
-            queue[request].calledAt = nil
+        if let ticket = tickets[waiter] {
+            if queue[ticket]?.calledAt.take() != nil { front.append(ticket) }
         } else if waits {
-            queue.append(Request(waiter: waiter, locks: locks, holds: holds))
-            waiters.insert(waiter)
-            awaited.add(locks)
+            append(Request(waiter: waiter, locks: locks, holds: holds, previous: last), isBehindOthers: isBehindOthers)
         }
         return false
     }
@@ -64,7 +76,7 @@ struct LockQueue {
         var (held, wanted) = (LockCounts(), LockCounts())
         held.add(own)
         wanted.add(added)
-        return !queue.contains { !held.overlaps($0.locks) && wanted.overlaps($0.locks) }
+        return !queue.values.contains { !held.overlaps($0.locks) && wanted.overlaps($0.locks) }
     }
 
     mutating func extend(by added: LockSet) { locked.extend(by: added) }
@@ -74,50 +86,63 @@ struct LockQueue {
 
     mutating func release(_ locks: LockSet, at now: Int64) {
         locked.remove(locks)
-        if awaited.overlaps(locks) { callNext(at: now) }
+        guard awaited.overlaps(locks) else { return }
+        for ticket in exchange(&front, with: []).sorted() { callIfFree(ticket, at: now) }
     }
 
     mutating func leave(_ waiter: SessionAddress, at now: Int64) {
-        guard waiters.remove(waiter) != nil, let index = queue.firstIndex(where: { $0.waiter == waiter }) else {
+        guard let ticket = tickets.removeValue(forKey: waiter), let request = queue.removeValue(forKey: ticket) else {
             return
         }
-        let locks = queue.remove(at: index).locks
-        awaited.remove(locks)
-        if awaited.overlaps(locks) { callNext(at: now) }
+        awaited.remove(request.locks)
+        if let previous = request.previous { queue[previous]?.next = request.next }
+        if let next = request.next { queue[next]?.previous = request.previous } else { last = request.previous }
+        if queue.isEmpty { front = [] }
+        for follower in request.followers.sorted() where !followEarlier(follower) { callIfFree(follower, at: now) }
     }
 
     /// Takes waiters out of the queue, and makes them ask again.
     mutating func dismiss(at now: Int64, where isDismissed: (LockSet) -> Bool) {
-        for request in queue where isDismissed(request.locks) {
-            waiters.remove(request.waiter)
-            awaited.remove(request.locks)
-            called.append(request.waiter)
-        }
-        queue.removeAll { [waiters] in !waiters.contains($0.waiter) }
-        callNext(at: now)
+        let dismissed = waiters { isDismissed($0.locks) }
+        called += dismissed
+        for waiter in dismissed.reversed() { leave(waiter, at: now) }
     }
 
     mutating func dropAbsentWaiters(at now: Int64) {
-        for request in queue where now - (request.calledAt ?? now) > Self.callMilliseconds {
-            leave(request.waiter, at: now)
-        }
+        for waiter in waiters(where: { now - ($0.calledAt ?? now) > Self.callMilliseconds }) { leave(waiter, at: now) }
     }
 
     /// Returns the waiters that must try again.
     mutating func takeCalled() -> [SessionAddress] { called.isEmpty ? [] : exchange(&called, with: []) }
 
-    private mutating func callNext(at now: Int64) {
-        // The earlier places are counted only as far as needed. For a hot key, the first one is enough.
-        var (earlier, earlierCount) = (LockCounts(), 0)
-        for index in queue.indices where queue[index].calledAt == nil && !locked.overlaps(queue[index].locks) {
-            let request = queue[index]
-            while request.holds, earlierCount < index, !earlier.overlaps(request.locks) {
-                earlier.add(queue[earlierCount].locks)
-                earlierCount += 1
-            }
-            guard !request.holds || !earlier.overlaps(request.locks) else { continue }
-            queue[index].calledAt = now
-            called.append(request.waiter)
-        }
+    private func waiters(where isChosen: (Request) -> Bool) -> [SessionAddress] {
+        queue.filter { isChosen($0.value) }.sorted { $0.key < $1.key }.map(\.value.waiter)
+    }
+
+    private mutating func append(_ request: Request, isBehindOthers: Bool) {
+        ticketCount += 1
+        let ticket = ticketCount
+        if let previous = exchange(&last, with: ticket) { queue[previous]?.next = ticket }
+        queue[ticket] = request
+        tickets[request.waiter] = ticket
+        awaited.add(request.locks)
+        if !isBehindOthers || !followEarlier(ticket) { front.append(ticket) }
+    }
+
+    /// Lets a request wait for the last one before it that has one of its keys. Returns false if there is none.
+    private mutating func followEarlier(_ ticket: Ticket) -> Bool {
+        guard let request = queue[ticket], request.previous != nil else { return false }
+        var (wanted, earlier) = (LockCounts(), request.previous)
+        wanted.add(request.locks)
+        while let other = earlier.flatMap({ queue[$0] }), !wanted.overlaps(other.locks) { earlier = other.previous }
+        if let earlier { queue[earlier]?.followers.append(ticket) }
+        return earlier != nil
+    }
+
+    private mutating func callIfFree(_ ticket: Ticket, at now: Int64) {
+        guard let request = queue[ticket] else { return }
+        guard !locked.overlaps(request.locks) else { return front.append(ticket) }
+        queue[ticket]?.calledAt = now
+        called.append(request.waiter)
     }
 }
