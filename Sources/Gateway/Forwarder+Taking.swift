@@ -53,6 +53,7 @@ extension Forwarder {
         }
         if isUndone || gateway.isAcrossShards(first.command, first.arguments) {
             expectsForwarding = true
+            if first.command.traits.contains(.movesElements) { return begin(BlockingJob(first, self), for: first) }
             return begin(CrossShardJob(first.command, OwnedArguments(copying: first.arguments), self), for: first)
         }
         guard first.command.fitsBatch else { return beginSingle(first) }

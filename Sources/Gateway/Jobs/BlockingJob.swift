@@ -9,7 +9,8 @@
 // asked only to wait, and a failure of its node is no error.
 //
 // If the two keys of BLMOVE are on different nodes, the remote session only waits, and a `CrossShardJob` moves the
-// element.
+// element. A transaction writes to the log, so it begins only when the source exists. LMOVE and SMOVE come here for the
+// same reason.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -62,6 +63,7 @@ final class BlockingJob: GatewayJob {
     private var nullReply: [UInt8]?
     private var failure: GatewayError?
     private var move: Move?
+    private var hasTriedMove = false
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
         command = request.command
@@ -127,7 +129,7 @@ final class BlockingJob: GatewayJob {
         groups = []
         guard layout != nil else {
             groups = [Group(keys: Array(slots.indices))]
-            if !topology.areOnOneShard(slots) { move = move ?? .isDue }
+            if !topology.areOnOneShard(slots) { move = move ?? .awaitsSource }
             return
         }
         func areTogether(_ one: Int, _ other: Int) -> Bool {
@@ -206,7 +208,7 @@ final class BlockingJob: GatewayJob {
                 finish(index, as: .untried)
                 groups[index].onlyAsks = false
                 // A source with too few elements is ready at once, again and again.
-                if move == nil || !wasTrying {
+                if !hasTriedMove || !wasTrying {
                     retries = Retries(at: gateway.now)
                 } else {
                     retries.note("it waits", gateway)
@@ -239,7 +241,8 @@ final class BlockingJob: GatewayJob {
             case .end(let ending):
                 finish(index, as: .untried)
                 switch ending {
-                case .lost(let reason) where wasTrying && command.mayChangeAnything && !groups[index].onlyAsks:
+                case .lost(let reason)
+                where wasTrying && command.mayChangeAnything && !groups[index].onlyAsks && move == nil:
                     failure = .unknownOutcome(reason: reason)
                 case .lost(let reason): retries.note(reason, gateway)
                 case .refused(let error): failure = .passed(error)
@@ -255,7 +258,8 @@ final class BlockingJob: GatewayJob {
         guard job.advance(client, reply) else { return }
         job.end(client)
         move = .awaitsSource
-        guard reply.unsent.isNull else {
+        hasTriedMove = true
+        guard reply.unsent.isNull, command.flags.contains(.blocking) else {
             replies.append(reply.unsent.array)
             return groups[0].state = .empty
         }
