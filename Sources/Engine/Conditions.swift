@@ -47,6 +47,8 @@ public struct Conditions: Sendable {
     public var monitors: [SessionAddress] = []
     /// Whether clients want to be told about changes of keys with certain prefixes (`Broadcasts`).
     var isBroadcasting = false
+    /// Set while changes note their time for `KeyAges`. Each such period has another number.
+    var agePeriod: Int?
     /// Whether the costs of commands are added to their keys (`KeyProfiler`).
     var isProfilingKeys = false
     /// The number of keys in transit (`KeysInTransit`).

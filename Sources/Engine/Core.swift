@@ -47,6 +47,7 @@ public final class Core: @unchecked Sendable {
     public let occupancy = Occupancy()
     public let denials = Mutex(DenialLog())
     public let hotKeys = HotKeys()
+    package let keyAges = KeyAges()
     public let keyProfiler = KeyProfiler()
     public let keySizes = KeySizeBoard()
     public let channels: ChannelRegistry

@@ -59,6 +59,7 @@ extension Forwarder {
         guard first.command.fitsBatch else { return beginSingle(first) }
 
         let batch = gateway.takeBatch()
+        batch.kind = .pipeline
         var request = first
         while true {
             if request.command.flags.contains(.runsScript), case .script(.source) = request.command.scope {
@@ -170,7 +171,7 @@ extension Command {
     }
 }
 
-/// Chooses how many requests of a pipeline are forwarded together. Their replies stay in memory until the last has
+/// Chooses how many requests of a pipeline are forwarded together. A reply stays in memory until those before it have
 /// arrived, so the number shrinks if the replies are large.
 struct BatchLimit {
     private static let greatestCount = 128

@@ -14,7 +14,8 @@ internal import ApusTransactions
 protocol GatewayJob: AnyObject {
     /// Goes on as far as possible. It is called after each event that may concern the job.
     ///
-    /// - Returns: whether the job is done, and has written its reply to `reply`.
+    /// - Returns: whether the job is done, and has written its reply to `reply`. Before that, it may write the replies
+    ///   of its first commands.
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool
     /// Frees the job's streams and buffers. It is also called if the client leaves before the job is done.
     func end(_ client: Forwarder)
@@ -49,6 +50,7 @@ package final class Forwarder {
     let router: EntryRouter
     var watches = RemoteWatches()
     var batchLimit = BatchLimit()
+    var readWindow = ReadWindow()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
     var expectsForwarding = false
     /// Whether the last blocking command had to wait, so that the next one probably finds nothing either.
@@ -64,7 +66,7 @@ package final class Forwarder {
     private var start: (nanoseconds: Int64, commandCount: Int) = (0, 0)
     /// The size of the job's requests, and of the replies so far.
     private var requestByteCount = 0
-    private var replyByteCount = 0
+    private(set) var replyByteCount = 0
     private var mirror: SubscriptionMirror?
     /// The streams for ordinary commands. Blocking commands and subscriptions have their own.
     private var streams: [NodeID: LinkStream] = [:]
@@ -137,9 +139,14 @@ package final class Forwarder {
             return gateway.host.closeForOutput(session)
         }
         let reply = gateway.reply
-        assert(reply.isEmpty, "a job that waits has written nothing")
+        assert(reply.isEmpty)
         reply.version = session.version
-        guard job.advance(self, reply) else { return }
+        guard job.advance(self, reply) else {
+            guard !reply.isEmpty else { return }
+            didConsume(byteCount: reply.count)
+            gateway.host.send(early: reply, to: session)
+            return reply.clear()
+        }
         if !isBlocked {
             gateway.counters.timedCount += start.commandCount
             gateway.counters.delayMicroseconds +=
@@ -251,7 +258,7 @@ package final class Forwarder {
         alert()
     }
 
-    /// Notes that the job has dropped received bytes, which are no reply for the client.
+    /// Notes that the job has dropped received bytes, or has passed them on.
     func didConsume(byteCount: Int) {
         let count = min(byteCount, replyByteCount)
         replyByteCount -= count

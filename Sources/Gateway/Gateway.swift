@@ -179,6 +179,7 @@ package final class Gateway {
     func takeBatch() -> Batch {
         let batch = spareBatches.popLast() ?? Batch()
         batch.begin(with: topology, at: now)
+        batch.plan.isStrict = settings.consistency == .strict
         return batch
     }
 

@@ -9,6 +9,8 @@ package struct GatewayCounters: Sendable {
     package var delayMicroseconds = 0
     /// How often a request was sent again, after a redirect or the loss of a link.
     package var retryCount = 0
+    /// How often a `ReadRound` was not accepted as a whole.
+    package var repeatedReadCount = 0
     package var timeoutCount = 0
     package var unknownOutcomeCount = 0
     /// The commands and transactions that have run on several shards at once.

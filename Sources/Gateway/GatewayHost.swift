@@ -20,6 +20,8 @@ package protocol GatewayHost: AnyObject {
     func profile(of session: Session) -> ClientProfile
     /// Sends the replies to forwarded commands, and lets the client go on. The host may take the bytes.
     func finishForwarding(for session: Session, with reply: ReplyBuffer)
+    /// Sends the first of these replies, while the client still waits for the others.
+    func send(early reply: ReplyBuffer, to session: Session)
     /// Sends the output that `Forwarder.holdsOutput` has kept back.
     func sendOutput(of session: Session)
     /// The command of a client has begun to wait for keys or replicas.

@@ -16,6 +16,15 @@ extension Keyspace {
     /// The number of visible hashes in a database that have fields with an expiry.
     public func volatileHashCount(in database: Int) -> Int { self[database].volatileHashes?.count ?? 0 }
 
+    /// Whether the key may be a hash with expired fields that are not removed yet.
+    public func mayHideFields(of key: Key, in database: Int) -> Bool {
+        guard listedHashCount > 0, let entry = storedEntry(of: key, in: database), entry.type == .hash,
+            entry.encoding == .hashTable
+        else { return false }
+        let fields = HashValue(entry: entry, keyspace: self).table
+        return fields.volatileCount > 0 && fields.earliestExpiry < now
+    }
+
     /// Updates the list after fields of `hash` were changed or removed, or got another expiry. `key` is the key of the
     /// hash.
     @inline(__always)

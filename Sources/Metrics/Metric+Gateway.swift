@@ -29,6 +29,13 @@ extension Metric {
             $0.sum(\.gateway.counters.retryCount)
         }
         .exported(as: "apus_gateway_retries_total")
+        counter(
+            "gateway_repeated_reads",
+            "Rounds of reads across shards that were repeated, because a key had just changed."
+        ) {
+            $0.sum(\.gateway.counters.repeatedReadCount)
+        }
+        .exported(as: "apus_gateway_repeated_reads_total")
         counter("gateway_timeouts", "Commands that found no primary in time.") {
             $0.sum(\.gateway.counters.timeoutCount)
         }

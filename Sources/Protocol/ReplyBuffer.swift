@@ -103,7 +103,7 @@ public final class ReplyBuffer {
 
     /// Reserves capacity for `count` more bytes.
     @inlinable @inline(__always)
-    func reserve(_ count: Int) {
+    public func reserve(_ count: Int) {
         if filled &+ count > capacity { grow(by: count) }
     }
 

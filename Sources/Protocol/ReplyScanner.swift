@@ -43,8 +43,11 @@ public struct ReplyScanner {
         return start..<position
     }
 
-    /// Notes that the bytes before `start` were removed from the buffer.
-    public mutating func dropScanned() { (start, position) = (0, position - start) }
+    /// Notes that some of the bytes before `start` were removed from the buffer.
+    public mutating func drop(_ byteCount: Int) { (start, position) = (start - byteCount, position - byteCount) }
+
+    /// The least size that the buffer will have when the present reply is complete.
+    public var expectedEnd: Int { position }
 
     /// Returns the line at `offset` without its type and its line break; nil if it is not complete.
     @inline(__always)

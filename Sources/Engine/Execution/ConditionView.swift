@@ -19,6 +19,7 @@ struct ConditionView {
     private(set) var monitors: [SessionAddress] = []
     /// Whether clients want to be told about changes of keys with certain prefixes.
     private(set) var isBroadcasting = false
+    private(set) var agePeriod: Int?
     /// Whether the costs of the running commands are added to their keys.
     private(set) var isProfilingKeys = false
     private(set) var recorder: (any ChangeRecorder)?
@@ -49,6 +50,7 @@ struct ConditionView {
         isChangingRole = isBeingPromoted || conditions.pauses[.failover] != nil
         (slotMap, publishedSlotMap) = (origin.importMap ?? conditions.slotMap, current.slotMap)
         (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
+        agePeriod = conditions.agePeriod
         isProfilingKeys = conditions.isProfilingKeys && origin.isClient
         (recorder, snapshot, slowScripts) = (conditions.recorder, conditions.snapshot, conditions.slowScripts)
         isWritableReplica = conditions.isReplica && !conditions.isReadOnly && origin.isClient

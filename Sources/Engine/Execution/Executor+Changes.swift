@@ -77,6 +77,7 @@ extension Executor: CallHost {
     func didWrite(_ key: Key, database: Int, _ observers: KeyObservers) {
         if !observers.watches.isEmpty { observers.watches.keyDidChange(key.bytes, database: database) }
         observers.mayServe(key, database: database)
+        observers.changeTimes?.noteChange(of: key)
         if adopted.isBroadcasting || !observers.tracked.isEmpty { tracker.trackChange(of: key, observers) }
         if adopted.isWritableReplica { writableReplica.noteLocalChange(of: key, database: database) }
     }

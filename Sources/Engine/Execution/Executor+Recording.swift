@@ -45,6 +45,7 @@ extension Executor {
     /// Whether the call must report changes even if no locked partition needs them (`KeyObservers.areNeeded`).
     var reportsAllChanges: Bool {
         settings.recordsChanges || recorder != nil || adopted.isBroadcasting || adopted.isWritableReplica
+            || adopted.agePeriod != nil
     }
 
     /// Records the changes of the command that has just run. Those of a transaction or script are recorded together at

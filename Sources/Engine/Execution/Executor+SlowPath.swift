@@ -140,6 +140,9 @@ extension Executor {
             keyMeter.sampleKeys(of: command, arguments, session)
         }
         if obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
+        if obstacles.contains(.reportsAges) {
+            core.keyAges.report(command, arguments, of: session, isDone: interruption == nil, self)
+        }
         // ASKING applies to the next command, which can be another ASKING.
         if wasAsking, !command.traits.contains(.beginsAsking) { session.endAsking() }
         mute(session, since: command.repliesWithPushes && session.replyMode != .forbidden ? reply.mark : mark)

@@ -130,6 +130,7 @@ final class TentativeRun {
         let isNeeded =
             executor.observers(of: key).areNeeded || executor.adopted.isBroadcasting
             || executor.adopted.isWritableReplica
+        executor.observers(of: key).changeTimes?.noteChange(of: key)
         guard isNeeded, !keepsDrafts else { return true }
         let change = (key: KeyName(key.bytes.array, in: database), isWritten: isWritten)
         if changes.last.map({ $0 != change }) ?? true { changes.append(change) }

@@ -57,6 +57,8 @@ package protocol SessionRouter: AnyObject {
     func beginWait(_ request: WaitRequest) -> WaitSignal?
     /// Returns true if another node publishes the message of the running command, so that this one must not.
     func relays(_ message: Bytes, to channel: Bytes) -> Bool
+    /// The running command has read a key that has changed lately. It needs `Obstacles.reportsAges`.
+    func didRead(slot: Int, ageMicroseconds: UInt32)
     func watchesDidEnd()
     func sessionDidEnd()
 }
@@ -71,6 +73,7 @@ extension SessionRouter {
     package func beginWait(_ request: WaitRequest) -> WaitSignal? { nil }
     package func relays(_ message: Bytes, to channel: Bytes) -> Bool { false }
     package func scriptNeedsOtherShards() {}
+    package func didRead(slot: Int, ageMicroseconds: UInt32) {}
     package func watchesDidEnd() {}
     package func sessionDidEnd() {}
 }

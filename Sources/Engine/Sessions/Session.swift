@@ -132,6 +132,8 @@ open class Session {
 
         /// CLIENT TRACKING is on, so the keys that the client reads may have to be remembered.
         static let tracksReads = Obstacles(rawValue: 1 << 18)
+        /// The router wants the `KeyAges` of each command.
+        package static let reportsAges = Obstacles(rawValue: 1 << 21)
 
         // The following obstacles apply to all clients of a worker.
 

@@ -19,6 +19,8 @@ final class KeyObservers: @unchecked Sendable {
     var isRecorded = false
     /// The keys that clients may have cached.
     var tracked = TrackedKeys()
+    /// Nil unless gateways ask for `KeyAges`.
+    var changeTimes: ChangeTimes?
     /// The events of keys that are published (`notify-keyspace-events`).
     var events: KeyspaceEvents = []
     /// Whether a feature has joined the stream.
@@ -42,10 +44,12 @@ final class KeyObservers: @unchecked Sendable {
             case .invalidated(let database):
                 watches.breakWatches(of: database, in: keyspace) { _ in true }
                 if waits.noteAll(of: database) { executor?.call.mustHandleWaits = true }
+                changeTimes?.noteChangeOfAll()
             case .slotGone(let slot):
                 watches.breakWatches(of: nil, in: keyspace) { $0.slot == slot }
                 executor?.tracker.invalidate(slot: slot)
-            case .flushed, .swapped: break
+                changeTimes?.noteChangeOfAll()
+            case .flushed, .swapped: changeTimes?.noteChangeOfAll()
             }
         }
     }
@@ -53,8 +57,10 @@ final class KeyObservers: @unchecked Sendable {
     private func react(to kind: KeyChange.Kind, of key: Key, database: Int, _ core: Core) {
         switch kind {
         case .written, .deleted, .renamed: executor?.didWrite(key, database: database, self)
-        case .amended(let mayUnblock): if mayUnblock { mayServe(key, database: database) }
-        case .loaded: break
+        case .amended(let mayUnblock):
+            changeTimes?.noteChange(of: key)
+            if mayUnblock { mayServe(key, database: database) }
+        case .loaded: changeTimes?.noteChangeOfAll()
         case .expired:
             // This breaks no watches, because EXEC finds expired keys itself.
             didRemove(key, database: database, .expired, core)
@@ -67,6 +73,7 @@ final class KeyObservers: @unchecked Sendable {
             if !events.isDisjoint(with: .fieldChannels) { expiredFields.append(field.array) }
         case .fieldsExpired(let isEmpty):
             core.trackRemoval(key.bytes, self)
+            changeTimes?.noteChange(of: key)
             publish(.hash("hexpired"), of: key, database: database)
             publish("hexpired", of: key, fields: exchange(&expiredFields, with: []), database: database)
             if isEmpty { publish(.deleted, of: key, database: database) }
@@ -84,6 +91,7 @@ final class KeyObservers: @unchecked Sendable {
             return tentative.bypass { didRemove(key, database: database, event, core) }
         }
         core.trackRemoval(key.bytes, self)
+        changeTimes?.noteChange(of: key)
         mayServe(key, database: database)
         publish(event, of: key, database: database)
         if isRecorded { executor?.call.propagateRemoval(of: key.bytes, in: database) }

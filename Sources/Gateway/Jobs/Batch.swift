@@ -3,6 +3,7 @@
 // Parts are sent in the order of their commands. These rules say when a part must wait for the replies to earlier ones:
 //
 // - With `gateway-consistency strict`, a command waits for all earlier ones, unless they have gone the same way.
+//   Reads that follow each other leave together, as a `ReadRound`.
 // - A write waits for earlier reads of its slot. Those may have to be repeated, and must not see the write then.
 // - After a redirect, a lost stream or a new slot map, the batch sends one part at a time. Before that, all parts of a
 //   slot use one stream, whose remote session drops everything after a redirect. So no part overtakes one with the same
@@ -17,6 +18,15 @@ internal import ApusTransactions
 
 /// Thread: the worker's. The gateway keeps finished batches for other clients.
 final class Batch: GatewayJob {
+    enum Kind {
+        /// The commands of a client, whose replies may leave one by one.
+        case pipeline
+        /// One request of another job.
+        case step
+        /// The reads of a MULTI, which count only together.
+        case snapshot
+    }
+
     /// A stream with the parts that it owes replies to.
     private struct Lane {
         let stream: LinkStream
@@ -27,7 +37,13 @@ final class Batch: GatewayJob {
         var leadingCount = 0
     }
 
+    /// Finished replies leave when the batch holds so many bytes.
+    private static let heldByteLimit = 256 << 10
+    /// A read that has met young keys so often runs as a transaction.
+    private static let roundLimit = 2
+
     var plan = BatchPlan()
+    var kind = Kind.step
     /// If set, the only part runs on this stream or not at all. In the second case, its reply is a null array.
     var requiredStream: LinkStream?
     /// The sources of scripts that are sent before each part.
@@ -35,15 +51,16 @@ final class Batch: GatewayJob {
     /// The first error among the leading replies.
     private(set) var leadingError: String?
 
-    /// Whether the keys of a MULTI have ended up on several nodes. It has not run, and its reply is a null array.
+    /// Whether a MULTI needs a `CrossShardJob`. It has changed nothing, and its replies do not count.
     private(set) var spansShards = false
 
     private var lanes: [Lane] = []
     /// Runs `nextPart`, whose keys have ended up on several nodes.
     private var crossShardJob: CrossShardJob?
-    private var crossShardReplies: [[UInt8]] = []
-    /// Nil stands for a null array.
-    private var errors: [GatewayError?] = []
+    private var replies = BatchReplies()
+    private var round: ReadRound?
+    /// The rounds in which `nextPart` has failed.
+    private var failedRoundCount = 0
     /// The topology by which its commands were split.
     private var topology: Topology?
     /// Set when the batch sends one part at a time.
@@ -58,7 +75,6 @@ final class Batch: GatewayJob {
     /// All parts before this one were sent.
     private var nextPart = 0
     private var inFlight = InFlight()
-    private var merger = ReplyMerger()
 
     func begin(with topology: Topology, at now: Int64) {
         assert(lanes.isEmpty && plan.parts.isEmpty && inFlight.isEmpty)
@@ -67,10 +83,15 @@ final class Batch: GatewayJob {
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
-        guard exchangeParts(client) else { return false }
-        writeReplies(to: reply, client.gateway)
-        client.batchLimit.noteReplies(count: plan.commandCount, byteCount: reply.count)
-        return true
+        let isDone = exchangeParts(client, early: reply)
+        guard isDone || client.replyByteCount > Self.heldByteLimit else { return false }
+        // Large replies leave in portions, so that they are not in memory twice.
+        guard writeFinished(to: reply, byteLimit: Self.heldByteLimit, client.gateway) else {
+            client.alert()
+            return false
+        }
+        if isDone { client.batchLimit.noteReplies(count: plan.commandCount, byteCount: replies.byteCount) }
+        return isDone
     }
 
     var isPreparing: Bool { crossShardJob?.isPreparing == true }
@@ -81,19 +102,16 @@ final class Batch: GatewayJob {
         }
         plan.removeAll()
         lanes.removeAll(keepingCapacity: true)
-        if !errors.isEmpty || !scripts.isEmpty {
-            errors = []
-            scripts = []
-        }
+        replies.removeAll()
+        if !scripts.isEmpty { scripts = [] }
+        crossShardJob.take()?.end(client)
+        (kind, round, failedRoundCount, spansShards) = (.step, nil, 0, false)
         if retries != nil || leadingError != nil {
-            crossShardJob.take()?.end(client)
             leadingError = nil
             retries = nil
             openSlot = nil
-            spansShards = false
             isSplitByMove = false
             isUndone = false
-            crossShardReplies = []
         }
         if !inFlight.isEmpty { inFlight = InFlight() }
         requiredStream = nil
@@ -103,22 +121,37 @@ final class Batch: GatewayJob {
     }
 
     /// Returns whether all parts have their reply or error.
-    func exchangeParts(_ client: Forwarder) -> Bool {
+    ///
+    /// - Parameter early: takes the replies of a pipeline that must leave before a command can go on.
+    func exchangeParts(_ client: Forwarder, early: ReplyBuffer? = nil) -> Bool {
         let gateway = client.gateway
         for lane in lanes.indices where lanes[lane].first >= 0 { collect(from: lane, client) }
         if topology !== gateway.topology, retries == nil { retries = Retries(at: progressTime) }
-        if retries == nil, nextPart < plan.parts.count { sendTogether(client) }
-        if retries != nil, inFlight.isEmpty { sendAlone(client) }
+        if round != nil, !concludeRound(client) { return false }
+        if kind == .snapshot, nextPart == 0 {
+            spansShards = retries != nil || !beginRound(plan.parts.indices, client)
+            if spansShards { return true }
+        }
+        if retries == nil, nextPart < plan.parts.count { sendTogether(client, early) }
+        if retries != nil, inFlight.isEmpty { sendAlone(client, early) }
         for lane in lanes.indices where lanes[lane].first >= 0 { lanes[lane].stream.flush() }
         return inFlight.isEmpty && nextPart == plan.parts.count
     }
 
     // MARK: Sending
 
-    private func sendTogether(_ client: Forwarder) {
-        let (map, isStrict) = (client.gateway.topology.map, client.gateway.settings.consistency == .strict)
+    private func sendTogether(_ client: Forwarder, _ early: ReplyBuffer?) {
+        let (map, isStrict) = (client.gateway.topology.map, plan.isStrict)
         while nextPart < plan.parts.count {
             let part = plan.parts[nextPart]
+            if inFlight.isEmpty, plan.isStrictRead(nextPart) {
+                let reads = plan.readsOfSeveralShards(from: nextPart, commandLimit: client.readWindow.commandCount, map)
+                if crossShardJob == nil, let reads, beginRound(reads, client) { return }
+                if part.isPiece {
+                    guard runAcrossShards(client, early) else { return }
+                    continue
+                }
+            }
             if part.keys.count > 1, !part.isPiece, !client.gateway.topology.areOnOneShard(plan.slots(of: part)) {
                 break
             }
@@ -131,19 +164,20 @@ final class Batch: GatewayJob {
         if nextPart < plan.parts.count { retries = Retries(at: progressTime) }
     }
 
-    private func sendAlone(_ client: Forwarder) {
+    private func sendAlone(_ client: Forwarder, _ early: ReplyBuffer?) {
         assert(inFlight.isEmpty, "after a failure, one part is sent at a time")
         while let index = plan.parts[nextPart...].firstIndex(where: \.isUnsent) {
             nextPart = index
             guard requiredStream == nil || isUndone else { return giveUp(nil) }
             let (topology, part) = (client.gateway.topology, plan.parts[index])
-            if part.keys.count > 1, plan.operations[part.operation].isSplittable {
+            let isStrictRead = plan.isStrictRead(index)
+            if part.keys.count > 1, plan.operations[part.operation].isSplittable, !isStrictRead {
                 plan.splitAgain(index, topology.map, isolating: openSlot.take())
                 isSplitByMove = false
             } else if crossShardJob != nil || exchange(&isUndone, with: false) || exchange(&isSplitByMove, with: false)
-                || !topology.areOnOneShard(plan.slots(of: part))
+                || isStrictRead && part.isPiece || !topology.areOnOneShard(plan.slots(of: part))
             {
-                guard runAcrossShards(client) else { return }
+                guard runAcrossShards(client, early) else { return }
                 continue
             }
             switch retries?.nextAction(for: plan.parts[index].slot, client) {
@@ -159,8 +193,8 @@ final class Batch: GatewayJob {
         nextPart = plan.parts.count
     }
 
-    /// Returns whether `nextPart` is done.
-    private func runAcrossShards(_ client: Forwarder) -> Bool {
+    /// Returns whether the command of `nextPart` is done.
+    private func runAcrossShards(_ client: Forwarder, _ early: ReplyBuffer?) -> Bool {
         let (part, reply) = (plan.parts[nextPart], ReplyBuffer(capacity: 256))
         let command = plan.operations[part.operation].command
         guard !command.runsTransaction else {
@@ -168,15 +202,22 @@ final class Batch: GatewayJob {
             giveUp(nil)
             return true
         }
-        let job = crossShardJob ?? CrossShardJob(command, plan.arguments(of: part), client, hasOwnStreams: true)
+        // In a strict pipeline, no later command has a reply yet. So the streams are free when the earlier ones have left.
+        let sharesStreams = kind == .pipeline && plan.isStrict
+        if crossShardJob == nil, sharesStreams, let early {
+            writeFinished(to: early, client.gateway)
+            for lane in lanes { lane.stream.discardReplies() }
+        }
+        let job =
+            crossShardJob ?? CrossShardJob(command, plan.arguments(of: part), client, hasOwnStreams: !sharesStreams)
         crossShardJob = job
         reply.version = client.session.version
         guard job.advance(client, reply) else { return false }
         crossShardJob.take()?.end(client)
-        plan.parts[nextPart].state = .ranAcrossShards(crossShardReplies.count)
-        crossShardReplies.append(reply.unsent.array)
-        nextPart = nextPart + 1
-        retries = Retries(at: client.gateway.now)
+        let (parts, state) = (plan.partsOfCommand(from: nextPart), replies.keep(reply))
+        for index in parts { plan.parts[index].state = state }
+        (nextPart, failedRoundCount, progressTime) = (parts.upperBound, 0, client.gateway.now)
+        if retries != nil { retries = Retries(at: progressTime) }
         return true
     }
 
@@ -215,6 +256,49 @@ final class Batch: GatewayJob {
         nextPart += 1
     }
 
+    // MARK: Reads in one round
+
+    /// Returns false, and sends nothing, if the parts need another way.
+    private func beginRound(_ parts: Range<Int>, _ client: Forwarder) -> Bool {
+        guard failedRoundCount < Self.roundLimit else { return false }
+        let map = client.gateway.topology.map
+        // Until a part is sent, its field `next` is free to keep its lane.
+        for index in parts {
+            guard let stream = map.owner(of: plan.parts[index].slot).flatMap(client.stream),
+                stream.link.version >= .third
+            else { return false }
+            plan.parts[index].next = lane(of: stream)
+        }
+        for lane in lanes where !lane.stream.ages.isEmpty { lane.stream.ages = [] }
+        var options = RemoteOptions()
+        options.reportsAges = true
+        round = ReadRound(parts, client.gateway.executor.host)
+        for index in parts { send(on: plan.parts[index].next, options, client) }
+        return true
+    }
+
+    /// Returns whether the round is over. The commands that it has not accepted are then due again.
+    private func concludeRound(_ client: Forwarder) -> Bool {
+        round?.judge(plan, client.gateway.executor.host) { lanes[$0].stream }
+        guard inFlight.isEmpty, let round = round.take() else { return false }
+        let isComplete = round.acceptedEnd == round.parts.upperBound
+        nextPart = kind == .snapshot && (round.isSpoiled || !isComplete) ? 0 : round.acceptedEnd
+        let first = round.parts.lowerBound
+        let acceptedCount = nextPart > first ? plan.parts[nextPart - 1].operation - plan.parts[first].operation + 1 : 0
+        client.readWindow.noteRound(acceptedCount: acceptedCount, isComplete: isComplete)
+        failedRoundCount = nextPart > first ? 0 : failedRoundCount + 1
+        guard nextPart < round.parts.upperBound else { return true }
+
+        client.gateway.counters.repeatedReadCount += 1
+        for index in nextPart..<round.parts.upperBound {
+            if case .answered(_, let range) = plan.parts[index].state { client.didConsume(byteCount: range.count) }
+            plan.parts[index].state = .unsent
+        }
+        // A redirect may have been that of a later part.
+        if retries != nil { (retries, openSlot, isSplitByMove) = (Retries(at: progressTime), nil, false) }
+        return true
+    }
+
     // MARK: Receiving
 
     private func collect(from lane: Int, _ client: Forwarder) {
@@ -233,7 +317,7 @@ final class Batch: GatewayJob {
                 let reply = stream.received[range]
                 if reply.isError, leadingError == nil { leadingError = reply.headLine.text }
             case .reply(let range):
-                plan.parts[index].state = .answered(lane: lane, range)
+                plan.parts[index].state = .answered(lane: lane, range.shifted(by: stream.discardedCount))
                 removeFirst(of: lane)
                 progressTime = gateway.now
                 // While several parts are on their way, the retries belong to one that has failed.
@@ -297,8 +381,7 @@ final class Batch: GatewayJob {
     }
 
     private func fail(_ index: Int, _ error: GatewayError?) {
-        errors.append(error)
-        plan.parts[index].state = .failed(errors.count - 1)
+        plan.parts[index].state = replies.keep(error)
     }
 
     // MARK: Results
@@ -306,60 +389,31 @@ final class Batch: GatewayJob {
     /// Returns the reply to a part and its stream; nil if the part has failed.
     func answer(to part: BatchPlan.Part) -> (reply: Bytes, stream: LinkStream)? {
         guard case .answered(let lane, let range) = part.state else { return nil }
-        return (lanes[lane].stream.received[range], lanes[lane].stream)
+        return (lanes[lane].stream.reply(at: range), lanes[lane].stream)
     }
 
     func writeFinishedReplies(_ client: Forwarder, _ reply: ReplyBuffer) {
         for lane in lanes.indices where lanes[lane].first >= 0 { collect(from: lane, client) }
+        round?.judge(plan, client.gateway.executor.host) { lanes[$0].stream }
         reply.version = client.session.version
-        writeReplies(to: reply, before: plan.parts.first { answer(to: $0) == nil }?.operation ?? .max, client.gateway)
+        writeFinished(to: reply, before: plan.parts.firstIndex(where: \.hasFailed) ?? .max, client.gateway)
     }
 
-    /// - Parameter end: the first command that gets no reply.
-    func writeReplies(to output: ReplyBuffer, before end: Int = .max, _ gateway: Gateway) {
-        assert(inFlight.isEmpty || end < .max)
-        var index = 0
-        while index < plan.parts.count, plan.parts[index].operation < end {
-            let (part, start) = (plan.parts[index], index)
-            index += 1
-            if !part.isPiece, case .answered(let lane, let range) = part.state {
-                let stream = lanes[lane].stream
-                let isHuge = range.count > Multiplexer.portion && plan.parts.count == 1 && range.lowerBound == 0
-                if isHuge, output.isEmpty {
-                    stream.moveReply(to: output)
-                } else {
-                    output.append(stream.received[range])
-                }
-                continue
-            }
-            while index < plan.parts.count, plan.parts[index].operation == part.operation { index += 1 }
-            writeReply(of: start..<index, to: output, gateway)
+    /// Writes the replies of the first commands that are done. Returns false if it has stopped at the limit.
+    @discardableResult
+    func writeFinished(to output: ReplyBuffer, before end: Int = .max, byteLimit: Int = .max, _ gateway: Gateway)
+        -> Bool
+    {
+        let end = min(end, round?.acceptedEnd ?? plan.parts.count)
+        // After a retry, the replies in a stream may have another order than their commands.
+        let mayDiscard = kind == .pipeline && retries == nil && crossShardJob == nil
+        return replies.write(plan, before: end, to: output, byteLimit: byteLimit, mayDiscard: mayDiscard, gateway) {
+            lanes[$0].stream
         }
-    }
-
-    private func writeReply(of parts: Range<Int>, to output: ReplyBuffer, _ gateway: Gateway) {
-        merger.begin()
-        var failure: Int?
-        for index in parts {
-            switch plan.parts[index].state {
-            case .answered(let lane, let range):
-                merger.add(
-                    lanes[lane].stream.received[range],
-                    keys: plan.keys[plan.parts[index].keys].lazy.map(\.number)
-                )
-            case .failed(let error): if failure == nil || errors[error]?.isUnknownOutcome == true { failure = error }
-            case .ranAcrossShards(let reply): return crossShardReplies[reply].withBytes(output.append)
-            case .unsent, .sent: preconditionFailure("a part has no reply")
-            }
-        }
-        if let failure, errors[failure] == nil { return output.nullArray() }
-        guard let error = failure.flatMap({ errors[$0] }) ?? merger.firstError.map({ .passed($0.headLine.text) }) else {
-            return merger.write(for: plan.operations[plan.parts[parts.lowerBound].operation].command, to: output)
-        }
-        output.error(gateway.text(of: error, isPartial: plan.parts[parts.lowerBound].writes && merger.hasSuccess))
     }
 }
 
 extension BatchPlan.Part {
+    fileprivate var hasFailed: Bool { if case .failed = state { true } else { false } }
     fileprivate var isUnsent: Bool { if case .unsent = state { true } else { false } }
 }

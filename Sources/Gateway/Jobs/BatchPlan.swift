@@ -20,14 +20,16 @@ struct BatchPlan {
         /// The whole request in `requests`.
         let request: Range<Int>
         let isSplittable: Bool
+        /// Whether it may be part of a `ReadRound`. If it has several parts, it must.
+        var isStrictRead = false
     }
 
     struct Part {
         enum State {
             case unsent, sent
-            /// The reply is in the stream of this lane.
+            /// The reply is in the stream of this lane. Its place counts the bytes that the stream has discarded.
             case answered(lane: Int, Range<Int>)
-            /// The keys have ended up on several nodes. This is the index of the reply of a `CrossShardJob`.
+            /// The index of the reply that a `CrossShardJob` has given to the whole command.
             case ranAcrossShards(Int)
             /// The index of the `Batch`'s error.
             case failed(Int)
@@ -49,6 +51,8 @@ struct BatchPlan {
         var next = -1
     }
 
+    /// Whether the commands keep their order, whatever their keys.
+    var isStrict = true
     private(set) var operations: [Operation] = []
     /// In the order of their commands.
     var parts: [Part] = []
@@ -63,6 +67,31 @@ struct BatchPlan {
     func runsScript(_ part: Part) -> Bool { operations[part.operation].command.flags.contains(.runsScript) }
     func hasOneSlot(_ part: Part) -> Bool { part.keys.isEmpty || slots(of: part).allSatisfy { $0 == part.slot } }
 
+    func part(_ index: Int, has slot: Int) -> Bool {
+        parts[index].slot == slot || slots(of: parts[index]).contains(slot)
+    }
+
+    func isStrictRead(_ index: Int) -> Bool { operations[parts[index].operation].isStrictRead }
+
+    /// - Parameter first: the first part of a command.
+    @inline(__always)
+    func partsOfCommand(from first: Int) -> Range<Int> {
+        var end = first + 1
+        while end < parts.count, parts[end].operation == parts[first].operation { end += 1 }
+        return first..<end
+    }
+
+    /// Returns the parts of the strict reads from `first` on, if they have several owners.
+    func readsOfSeveralShards(from first: Int, commandLimit: Int, _ map: SlotMap) -> Range<Int>? {
+        let owner = map.owner(of: parts[first].slot)
+        var (end, spans) = (first, false)
+        while end < parts.count, isStrictRead(end), parts[end].operation - parts[first].operation < commandLimit {
+            spans = spans || map.owner(of: parts[end].slot) != owner
+            end += 1
+        }
+        return spans ? first..<end : nil
+    }
+
     mutating func removeAll() {
         let keepsCapacity = keys.capacity <= 4096
         operations.removeAll(keepingCapacity: true)
@@ -76,10 +105,13 @@ struct BatchPlan {
     mutating func add(_ request: ParsedRequest, _ gateway: Gateway) {
         let (command, arguments) = (request.command, request.arguments)
         let (range, writes) = (append(request.bytes), command.mayChangeAnything)
+        let isStrictRead = isStrict && command.isPlainRead
         if command.keyRange.isSingle {
             let slot = hashSlot(of: arguments[command.keyRange.first])
             parts.append(Part(operation: operations.count, request: range, slot: slot, writes: writes))
-            return operations.append(Operation(command: command, request: range, isSplittable: false))
+            return operations.append(
+                Operation(command: command, request: range, isSplittable: false, isStrictRead: isStrictRead)
+            )
         }
         let (start, topology) = (keys.count, gateway.topology)
         command.forEachKey(in: arguments) {
@@ -90,7 +122,14 @@ struct BatchPlan {
             Part(operation: operations.count, request: range, slot: slot, keys: start..<keys.count, writes: writes)
         )
         let isSplittable = gateway.splits(command, arguments)
-        operations.append(Operation(command: command, request: range, isSplittable: isSplittable))
+        operations.append(
+            Operation(
+                command: command,
+                request: range,
+                isSplittable: isSplittable,
+                isStrictRead: isStrictRead && start < keys.count
+            )
+        )
         if isSplittable {
             split(parts.count - 1, arguments, topology.map, isolating: nil)
         }

@@ -35,7 +35,7 @@ final class ScanJob: GatewayJob {
                 keys.append(pair[1].body)
                 keyCount += Int(pair[1].headNumber)
             } else if stepCount == 1 {
-                batch.writeReplies(to: reply, client.gateway)
+                batch.writeFinished(to: reply, client.gateway)
                 return true
             } else {
                 break  // The client gets the error with its next call.

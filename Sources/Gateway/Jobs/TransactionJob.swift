@@ -86,7 +86,7 @@ final class TransactionJob: GatewayJob {
         let findsKeys =
             isUndone || ShardAccess(gateway.executor).expectsOtherShards(transaction, under: gateway.topology.map)
         guard !needsAll, !findsKeys, gateway.topology.areOnOneShard(slots) else {
-            return makeAcrossShards(transaction, client)
+            return SnapshotJob(transaction, client) ?? makeAcrossShards(transaction, client)
         }
         return TransactionJob(transaction, slots: slots.isEmpty ? [gateway.topology.homeSlot] : slots.sorted(), client)
     }
@@ -154,7 +154,7 @@ final class TransactionJob: GatewayJob {
                 stream.forgetProfile()
             }
         }
-        batch.writeReplies(to: reply, client.gateway)
+        batch.writeFinished(to: reply, client.gateway)
         return true
     }
 

@@ -33,6 +33,8 @@ struct Frame {
         case hangUp
         /// From the owner: the channel and the message of a PUBLISH that a script or transaction has run.
         case publish
+        /// From the owner, before the reply to a read: a `KeyAge`.
+        case age
     }
 
     static let headerByteCount = 9
@@ -96,14 +98,19 @@ package enum CloseReason: Equatable {
 }
 
 /// The frames and fields that one end of a link understands. The other end sends no others.
-enum LinkVersion: UInt8 {
+enum LinkVersion: UInt8, Comparable {
     /// Apus 1.1, which announces nothing.
     case first
     /// Adds the frames `hangUp` and `publish`, and `Step.Decide.Options`.
     case second
+    /// Adds the frames after `publish`, and the `RemoteOptions` that say so.
+    case third
 
-    static let announcement = [second.rawValue]
+    static let latest = third
+    static let announcement = [latest.rawValue]
+
+    static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
 
     /// A later version understands all of this one.
-    init(announced payload: Bytes) { self = payload.isEmpty ? .first : LinkVersion(rawValue: payload[0]) ?? .second }
+    init(announced payload: Bytes) { self = payload.isEmpty ? .first : LinkVersion(rawValue: payload[0]) ?? .latest }
 }

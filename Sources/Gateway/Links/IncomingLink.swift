@@ -105,7 +105,7 @@ final class IncomingLink {
         case .ping:
             if !frame.payload.isEmpty { version = LinkVersion(announced: frame.payload) }
             if !multiplexer.isFull { multiplexer.send(.pong) }
-        case .pong, .publish: break
+        case .pong, .publish, .age: break
         }
     }
 

@@ -22,6 +22,10 @@ final class LinkStream: StreamEnd {
     var waitsForRoom = false
     /// Whether a job waits for a reply that the owner is working on, and not just for a key or a message.
     var owesWork = false
+    /// The young keys of the present `ReadRound`.
+    var ages: [KeyAge] = []
+    /// The bytes that were removed from the start of `received`.
+    private(set) var discardedCount = 0
 
     private let multiplexer: Multiplexer
     /// Nil after the end.
@@ -92,6 +96,10 @@ final class LinkStream: StreamEnd {
     var received: Bytes { input.unsent }
 
     func receive(_ bytes: Bytes) {
+        // A long string gets its room at once, because each step of growth is a copy.
+        if scanner.expectedEnd > input.count + bytes.count {
+            input.reserve(min(scanner.expectedEnd - input.count, 1 << 29) + Multiplexer.portion)
+        }
         input.append(bytes)
         forwarder?.didReceive(byteCount: bytes.count)
     }
@@ -118,20 +126,27 @@ final class LinkStream: StreamEnd {
     }
 
     /// Removes the replies that `nextEvent` has returned.
-    func discardReplies() {
-        input.didSend(scanner.start)
-        scanner.dropScanned()
+    func discardReplies() { discard(upTo: scanner.start) }
+
+    /// Removes the first of them.
+    func discard(upTo end: Int) {
+        input.didSend(end)
+        scanner.drop(end)
+        discardedCount += end
         if input.isEmpty { input.clear(keeping: Self.keptByteCount) }
         if unsent.isEmpty { unsent.clear(keeping: Self.keptByteCount) }
     }
 
-    /// Moves the only reply to the empty buffer `reply` without a copy.
-    func moveReply(to reply: ReplyBuffer) {
+    /// Moves the first reply to the empty buffer `reply`, and copies only what has followed it.
+    func moveReply(byteCount: Int, to reply: ReplyBuffer) {
         assert(reply.isEmpty)
-        let version = reply.version
+        let (version, restCount) = (reply.version, input.count - byteCount)
+        reply.append(received[byteCount..<input.count])
         reply.exchange(with: input)
+        reply.rewind(to: reply.mark - restCount)
         reply.version = version
-        scanner = ReplyScanner()
+        scanner.drop(byteCount)
+        discardedCount += byteCount
     }
 
     // MARK: Ending

@@ -36,7 +36,7 @@ final class OutgoingLink {
     /// Whether the node has had slots, and has lost all of them.
     var isReplaced = false
     /// That of the owner, while the link is open.
-    private(set) var version = LinkVersion.second
+    private(set) var version = LinkVersion.latest
 
     @safe private unowned(unsafe) let gateway: Gateway
     private var state = State.closed(until: 0)
@@ -198,6 +198,9 @@ final class OutgoingLink {
         if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
         switch frame.kind {
         case .data: streams[frame.stream]?.receive(frame.payload)
+        case .age:
+            guard let age = KeyAge(frame.payload) else { return ending = "it has sent invalid bytes" }
+            streams[frame.stream]?.ages.append(age)
         case .publish where isOpen:
             // The client may have left meanwhile.
             var reader = WireReader(frame.payload)

@@ -13,12 +13,18 @@ struct RemoteOptions: Equatable {
     /// How long their client has been blocked already. A command that must wait again keeps its place in the queue.
     var waitedMilliseconds: UInt32 = 0
 
+    // The next ones need `LinkVersion.third`.
+
+    /// Whether a read is preceded by a `KeyAge` if one of its keys is young.
+    var reportsAges = false
+
     init(isAsking: Bool = false) { self.isAsking = isAsking }
 
     init(_ bytes: Bytes) {
         let flags = bytes.isEmpty ? 0 : bytes[0]
         isAsking = flags & 1 != 0
         onlyWaits = flags & 2 != 0
+        reportsAges = flags & 4 != 0
         waitedMilliseconds = bytes.count >= 5 ? bytes.word32(at: 1) : 0
         expectedSlots = bytes.count >= 13 ? SlotDigest(value: bytes.word64(at: 5)) : nil
     }
@@ -27,7 +33,7 @@ struct RemoteOptions: Equatable {
         func bytes(of number: some FixedWidthInteger) -> [UInt8] {
             stride(from: 0, to: number.bitWidth, by: 8).map { UInt8(truncatingIfNeeded: number >> $0) }
         }
-        let flags: UInt8 = (isAsking ? 1 : 0) | (onlyWaits ? 2 : 0)
+        let flags: UInt8 = (isAsking ? 1 : 0) | (onlyWaits ? 2 : 0) | (reportsAges ? 4 : 0)
         return [flags] + bytes(of: waitedMilliseconds) + (expectedSlots.map { bytes(of: $0.value) } ?? [])
     }
 }

@@ -92,9 +92,11 @@ package final class RemoteSession: StreamEnd {
         return session.take()
     }
 
+    /// Sends a frame ahead of the replies that have not left yet.
+    func send(_ kind: Frame.Kind, _ payload: [UInt8] = []) { link?.multiplexer.send(kind, on: number, payload) }
+
     /// Lets the entry node publish a message, before it gets the reply. All messages of a client then begin on one
-    /// node, and
-    /// so keep their order. Returns false if the entry node cannot.
+    /// node, and so keep their order. Returns false if the entry node cannot.
     func relay(_ message: Bytes, to channel: Bytes) -> Bool {
         guard let link, link.version != .first, channel.count + message.count < 1 << 31 else { return false }
         var writer = WireWriter()

@@ -8,7 +8,15 @@ internal import ApusTransactions
 
 /// Thread: the worker's.
 final class RemoteRouter: SessionRouter {
-    var options = RemoteOptions()
+    var options = RemoteOptions() {
+        didSet {
+            if options.reportsAges {
+                session.obstacles.insert(.reportsAges)
+            } else {
+                session.obstacles.remove(.reportsAges)
+            }
+        }
+    }
     weak var remote: RemoteSession?
 
     @safe private unowned(unsafe) let session: Session
@@ -63,6 +71,10 @@ final class RemoteRouter: SessionRouter {
     }
 
     func relays(_ message: Bytes, to channel: Bytes) -> Bool { remote?.relay(message, to: channel) == true }
+
+    func didRead(slot: Int, ageMicroseconds: UInt32) {
+        remote?.send(.age, KeyAge(slot: slot, microseconds: ageMicroseconds).encoded)
+    }
 
     func sessionDidEnd() { participant.close() }
 

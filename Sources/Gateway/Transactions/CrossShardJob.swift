@@ -155,14 +155,14 @@ extension Gateway {
         return spans
     }
 
-    /// Whether each shard runs its part of a call by itself.
+    /// Whether each shard runs its part of a call without a transaction.
     func splits(_ command: Command, _ arguments: Arguments) -> Bool {
         switch command.routing {
         case .allReady:
             let options = 1..<(KeyLayout(command, arguments)?.first ?? 1)
             return settings.consistency == .perKey || options.contains { arguments[$0].isWord("BLOCK") }
         case .watch: return true
-        default: return settings.consistency == .perKey && command.merge(for: arguments) != nil
+        default: return (settings.consistency == .perKey || command.isPlainRead) && command.merge(for: arguments) != nil
         }
     }
 

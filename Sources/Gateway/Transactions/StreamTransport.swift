@@ -51,7 +51,7 @@ final class StreamTransport: TransactionTransport {
         return nil
     }
 
-    func takesOptions(_ node: NodeID) -> Bool { stream(to: node)?.link.version == .second }
+    func takesOptions(_ node: NodeID) -> Bool { stream(to: node)?.link.version ?? .first >= .second }
 
     func send(_ step: Step, to node: NodeID) {
         guard let stream = stream(to: node), stream.isOpen else { return }

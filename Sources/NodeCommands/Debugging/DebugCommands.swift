@@ -31,6 +31,7 @@ enum DebugCommands {
             digest, digestValue, segfault, reload, loadLog, skipChecksums, allowInScripts, flushSleep, rewriteAll,
             losePackets, closeOnDrop, stringSizes, tableSizes,
             closeLinks, replicate, pauseTicks, packedThreshold, allocatorFigure, allocatorAction, skipReservations,
+            skipAges,
         ]
     )
 
@@ -331,6 +332,20 @@ enum DebugCommands {
         syntax: "<flag:integer>"
     ) { call throws(CommandError) in
         call.node.core.scripts.allowsDebugging = try call.integer(2) != 0
+        call.reply.ok()
+    }
+
+    static let skipAges = Command(
+        "debug skip-ages",
+        "Sets whether reads hide that their keys have just changed, which takes the isolation from reads across shards.",
+        arity: .exactly(3),
+        flags: flags,
+        group: .server,
+        since: "7.0.0",
+        scope: .nothing,
+        syntax: "<flag:integer>"
+    ) { call throws(CommandError) in
+        call.node.core.keyAges.mute(try call.integer(2) != 0)
         call.reply.ok()
     }
 

@@ -183,6 +183,8 @@ extension SimulatedWorker: GatewayHost {
         client(of: session)?.output.append(reply.unsent)
     }
 
+    func send(early reply: ReplyBuffer, to session: Session) { client(of: session)?.output.append(reply.unsent) }
+
     func closeForOutput(_ session: Session) { close(session) }
 
     func close(_ session: Session) {

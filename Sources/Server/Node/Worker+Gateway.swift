@@ -146,6 +146,8 @@ extension Worker: GatewayHost {
         if !client.input.isEmpty || client.isReadable { makeReady(client) }
     }
 
+    package func send(early reply: ReplyBuffer, to session: Session) { send(forwarded: reply, to: Client.of(session)) }
+
     package func sendOutput(of session: Session) {
         if case let client = Client.of(session), !client.isClosed { flush(client) }
     }

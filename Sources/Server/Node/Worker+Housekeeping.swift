@@ -69,6 +69,7 @@ extension Worker {
             node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
             executor.endDuePauses()
             if core.isClusterEnabled { tendTransactions() }
+            core.keyAges.endIfIdle(executor)
             executor.resumeRetries()
             for state in core.featureStates { state.tick(executor.call) }
             core.memory.noteKeys()

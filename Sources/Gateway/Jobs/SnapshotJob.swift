@@ -1,0 +1,58 @@
+// A MULTI that only reads keys of several shards. It tries a `ReadRound`, and else becomes a `CrossShardJob`.
+
+import ApusCommands
+import ApusEngine
+import ApusLink
+import ApusProtocol
+
+final class SnapshotJob: GatewayJob {
+    private let transaction: Transaction
+    private let batch: Batch
+    /// A round that takes longer proves nothing.
+    private let deadline: Int64
+    private var successor: (any GatewayJob)?
+
+    /// Returns nil for any other transaction.
+    init?(_ transaction: Transaction, _ client: Forwarder) {
+        let gateway = client.gateway
+        func fits(_ command: Command, _ arguments: Arguments) -> Bool {
+            command.isPlainRead && command.routing.isByKeys && !command.allKeyPositions(in: arguments).isEmpty
+                && !gateway.isAcrossShards(command, arguments)
+        }
+        guard client.watches.streams.isEmpty,
+            transaction.queued.allSatisfy({ fits($0.command, $0.arguments.arguments) })
+        else { return nil }
+        self.transaction = transaction
+        batch = gateway.takeBatch()
+        deadline = gateway.now + Int64(KeyAges.horizonMicroseconds / 1000)
+        batch.kind = .snapshot
+        for queued in transaction.queued {
+            let arguments = queued.arguments.arguments
+            Request(words: arguments.arrays).encoded.withBytes {
+                batch.plan.add(ParsedRequest(command: queued.command, arguments: arguments, bytes: $0, end: 0), gateway)
+            }
+        }
+    }
+
+    func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
+        if let successor { return successor.advance(client, reply) }
+        let isDone = batch.exchangeParts(client)
+        guard isDone || client.gateway.now >= deadline else {
+            client.wake(at: deadline)
+            return false
+        }
+        // The refusal of one command must fail the whole.
+        guard isDone, !batch.spansShards, batch.plan.parts.allSatisfy({ batch.answer(to: $0)?.reply.isError == false })
+        else {
+            batch.end(client)
+            successor = CrossShardJob(transaction, client)
+            return advance(client, reply)
+        }
+        reply.array(transaction.queued.count)
+        return batch.writeFinished(to: reply, client.gateway)
+    }
+
+    var isPreparing: Bool { successor?.isPreparing == true }
+
+    func end(_ client: Forwarder) { (successor ?? batch).end(client) }
+}
