@@ -22,8 +22,7 @@ from dataclasses import replace
 from functools import partial
 
 from autopilot_trial import AutopilotTrial
-from control_trial import ControlTrial
-from history import ISOLATION
+from control_trial import EXPECTED, ControlTrial
 from mishaps import KINDS
 from network import Network
 from refusal_trial import RefusalTrial
@@ -51,20 +50,22 @@ def parse_arguments() -> argparse.Namespace:
     add("--jobs", type=int, default=1, help="how many clusters run side by side (1)")
     add("--rate", type=int, default=300, help="requests per second and cluster, apart from short bursts (300)")
     add("--transaction-rate", type=int, help="transactions per second and cluster (100, or 1000 with the next)")
-    add("--skip-reservations", action="store_true", help="fails unless each check of isolation finds an anomaly")
+    for name in EXPECTED:
+        text = f"the nodes ignore {name}, and the checks of isolation must find anomalies"
+        add(f"--skip-{name}", dest="skipped", action="store_const", const=name, default="", help=text)
     add("--recovery-seconds", type=float, help="how long a recovery may take (120, or 40 with --autopilot)")
     add("--keep-going", action="store_true", help="replace a cluster that has failed by a new one")
     add("--autopilot", nargs="*", choices=KINDS, metavar="KIND", help=f"with these faults, or all: {', '.join(KINDS)}")
     add("--single", action="store_true", help="with --autopilot: no pairs of faults, and no growing or draining")
     add("--refusals", nargs="*", choices=FAULTS, metavar="KIND", help=f"with these faults, or all: {', '.join(FAULTS)}")
     arguments = parser.parse_args()
-    parser.set_defaults(transaction_rate=1000 if arguments.skip_reservations else 100)
+    parser.set_defaults(transaction_rate=1000 if arguments.skipped else 100)
     if arguments.refusals is not None:
         others = (arguments.autopilot, arguments.replicas, arguments.append_only)
         if (
             any(each is not None for each in others)
             or arguments.matrix
-            or arguments.skip_reservations
+            or arguments.skipped
             or arguments.writes
         ):
             parser.error("--refusals has its own cluster and clients, which the other options would change")
@@ -78,8 +79,8 @@ def parse_arguments() -> argparse.Namespace:
     arguments.refusals = () if arguments.refusals is None else tuple(arguments.refusals or FAULTS)
     if arguments.kinds and arguments.quorum == 0:
         parser.error("--autopilot needs a write quorum")
-    if arguments.skip_reservations and (arguments.kinds or arguments.quorum == 0):
-        parser.error("--skip-reservations needs a write quorum, and no autopilot")
+    if arguments.skipped and (arguments.kinds or arguments.quorum == 0):
+        parser.error(f"--skip-{arguments.skipped} needs a write quorum, and no autopilot")
     if arguments.quorum > (1 if arguments.matrix else arguments.replicas):
         parser.error("the quorum is greater than the number of replicas")
     if min(arguments.jobs, arguments.rate, arguments.transaction_rate, arguments.workers) < 1:
@@ -95,7 +96,7 @@ def settings_of_jobs(arguments: argparse.Namespace) -> list[Settings]:
         variants = [*itertools.product([1, 2], [1, 4], ["off"]), *with_file]
     shared = (arguments.quorum, arguments.rate, arguments.recovery_seconds, arguments.kinds, arguments.single)
     per_fault = arguments.transactions / arguments.faults if arguments.faults else 0
-    of_transactions = (arguments.transaction_rate, arguments.skip_reservations, per_fault)
+    of_transactions = (arguments.transaction_rate, arguments.skipped, per_fault)
     return [
         Settings(seed, replicas, workers, append_only, *shared, *of_transactions, arguments.refusals)
         for seed, (replicas, workers, append_only) in enumerate(variants, arguments.seed)
@@ -111,7 +112,7 @@ def make_trial(settings: Settings, network: Network) -> AutopilotTrial | HandOve
         return AutopilotTrial(settings, network)
     if settings.refusals:
         return RefusalTrial(settings, network)
-    kind = ControlTrial if settings.skips_reservations else HandOverTrial if settings.is_control else SearchTrial
+    kind = ControlTrial if settings.skipped else HandOverTrial if settings.is_control else SearchTrial
     return kind(settings, network)
 
 
@@ -127,7 +128,7 @@ def run_job(settings: Settings, goal: Goal, keeps_going: bool) -> Tally:
         trial = make_trial(replace(settings, seed=seed), network)
         trial.run(is_enough)
         total.add(trial.tally)
-        has_result = total.counts["failures"] or total.counts["lost"] or settings.skips_reservations
+        has_result = total.counts["failures"] or total.counts["lost"] or settings.skipped
         if is_enough(Tally()) or (has_result and not keeps_going) or not trial.tally.counts["rounds"]:
             break
         seed = later_seeds.randrange(10**9)
@@ -141,8 +142,8 @@ def verdict(total: Tally, arguments: argparse.Namespace) -> tuple[bool, str]:
     if arguments.quorum == 0 and not arguments.refusals:
         has_losses = total.counts["lost"] > 0
         return has_losses, "passed, as losses are expected" if has_losses else "failed, as losses are expected"
-    if arguments.skip_reservations:
-        missing = sorted(kind.value for kind in ISOLATION if not total.counts[kind.name])
+    if arguments.skipped:
+        missing = sorted(kind.value for kind in EXPECTED[arguments.skipped] if not total.counts[kind.name])
         return not missing, f"failed, as it has not found {missing}" if missing else "passed, as anomalies are expected"
     if any(total.counts[name] < getattr(arguments, name) for name in ("faults", "writes", "transactions")):
         return False, "failed to reach the goal in time"

@@ -37,8 +37,8 @@ class Settings:
     is_single: bool = False
     #: The greatest number of transactions per second, apart from short bursts.
     transaction_rate: int = 100
-    #: Whether the nodes ignore their reservations.
-    skips_reservations: bool = False
+    #: The protection that the nodes ignore in a control run: "reservations" or "ages".
+    skipped: str = ""
     #: After its faults, a round goes on until the cluster has had this many transactions for each fault.
     transactions_per_fault: float = 0
     #: The kinds of faults for a cluster whose shards refuse commands; empty for other clusters.
@@ -48,7 +48,7 @@ class Settings:
         if self.refusals:
             return f"--seed {self.seed} --workers {self.workers} --refusals {' '.join(self.refusals)}"
         mode = f" --autopilot {' '.join(self.kinds)}{' --single' * self.is_single}" if self.kinds else ""
-        mode += " --skip-reservations" * self.skips_reservations
+        mode += f" --skip-{self.skipped}" if self.skipped else ""
         return (
             f"--seed {self.seed} --replicas {self.replicas} --workers {self.workers} "
             f"--append-only {self.append_only} --quorum {self.quorum}{mode}"
@@ -57,7 +57,7 @@ class Settings:
     @property
     def is_control(self) -> bool:
         """Whether anomalies are expected."""
-        return self.skips_reservations or (self.quorum == 0 and not self.refusals)
+        return bool(self.skipped) or (self.quorum == 0 and not self.refusals)
 
     @property
     def node_count(self) -> int:
@@ -84,7 +84,7 @@ class Settings:
             "io-threads": self.workers,
             "appendonly": "no" if self.append_only == "off" else "yes",
             "appendfsync": "always" if self.append_only == "always" else "everysec",
-            "enable-debug-command": "yes" if self.skips_reservations else "no",
+            "enable-debug-command": "yes" if self.skipped else "no",
             "save": "",
             "protected-mode": "no",
         } | (self._autopilot_directives() if self.kinds else REFUSAL_DIRECTIVES if self.refusals else {})

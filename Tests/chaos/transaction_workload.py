@@ -250,7 +250,7 @@ class TransactionWorkload:
                 observer = Observer(self._nodes, layout, history, random.Random(self._chance.random()))
                 # Without reservations, an old value shows only for a moment.
                 runs = [
-                    threads.submit(observer.run, 0 if settings.skips_reservations else OBSERVER_PAUSE_SECONDS, stop),
+                    threads.submit(observer.run, 0 if settings.skipped else OBSERVER_PAUSE_SECONDS, stop),
                     threads.submit(take_snapshots, self._nodes, random.Random(self._chance.random()), stop),
                 ]
                 for index in range(CLIENT_COUNT):

@@ -50,11 +50,12 @@ FUZZ = step("fuzz", "fuzz", "calls and ", PORTS)
 CHAOS_CHECKER = step("chaos-checker", "run_pytest 600 Tests/chaos", PYTEST)
 CHAOS = step("chaos", "chaos", "^chaos ", CHAOS_CLUSTER)
 # Without the quorum, the test must find lost writes. With nodes that ignore their reservations, each check of isolation
-# must find an anomaly. Both runs end as soon as they have.
+# must find an anomaly, and with nodes that hide the ages of keys, the audit must. These runs end as soon as they have.
 CHAOS_CONTROL = step("chaos-control", "chaos --quorum 0 --seconds 240", "^chaos ", CHAOS_CLUSTER)
 CHAOS_ISOLATION = step(
     "chaos-isolation", "chaos --skip-reservations --replicas 1 --seconds 240", "^chaos ", CHAOS_CLUSTER
 )
+CHAOS_AGES = step("chaos-ages", "chaos --skip-ages --replicas 1 --seconds 240", "^chaos ", CHAOS_CLUSTER)
 CHAOS_COPIES = step("chaos-copies", "chaos --autopilot --seconds 75", "^chaos ", CHAOS_CLUSTER)
 CHAOS_REFUSALS = step("chaos-refusals", "chaos --refusals --seconds 20", "^chaos ", CHAOS_CLUSTER)
 CONFORMANCE = step("conformance", "conformance", "tests pass, ", PORTS, mode=Mode.ALONE)
@@ -93,7 +94,7 @@ def jobs_of_part(name: str, arguments: list[str]) -> list[Job]:
     builds, tests = PARTS[name]
     tests = [*tests[:-1], with_arguments(tests[-1], *arguments)]
     if name == "chaos" and not arguments:
-        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_COPIES, CHAOS_REFUSALS]
+        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_AGES, CHAOS_COPIES, CHAOS_REFUSALS]
     if name == "integration" and arguments in ([], ["--quick"]):
         tests = [with_arguments(job, *arguments) for job in (UNTIMED, TIMED)]
     if name == "fuzz" and any(word.startswith("--seed") for word in arguments):

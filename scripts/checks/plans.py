@@ -77,6 +77,7 @@ LONG_RUNS = [
     planned(parts.CHAOS_REFUSALS, 40, RELEASE),
     planned(parts.CHAOS_CONTROL, 60, RELEASE),
     planned(parts.CHAOS_ISOLATION, 60, RELEASE),
+    planned(parts.CHAOS_AGES, 40, RELEASE),
     planned(parts.CRASH, 90, RELEASE, f"--kills 30 {UNTIMED_PROMISES}"),
     planned(parts.FUZZ, 80, RELEASE, "--seconds 45"),
     planned(parts.LIBRARIES, 180, RELEASE, "--quick"),
