@@ -44,7 +44,7 @@ extension Forwarder {
         guard isAdmitted || !router.mayRunHere(first.command, first.arguments) else { return nil }
         let isUndone = router.takeUndone()
         watches.releaseIfEnded(by: router)
-        if let refusal = Gateway.refusal(under: topology.map), first.command.routing != .subscription {
+        if let refusal = Gateway.refusal(under: topology.map) {
             if first.command.runsTransaction { executor.endTransaction(session) }
             return begin(FixedReply(error: refusal), for: first)
         }
@@ -89,18 +89,13 @@ extension Forwarder {
     private func beginSingle(_ request: ParsedRequest) -> Int {
         let job: any GatewayJob
         switch request.command.routing {
-        case .subscription:
-            // The request stays in the input, and the executor runs it next.
-            takeMirror().add(request, self)
-            begin(FixedReply { _ in }, commandCount: 0, byteCount: 0)
-            return 0
         case .transaction: job = TransactionJob.make(self)
         case .watch: job = WatchJob(request, self)
         case .cursor: job = ScanJob(request, self)
         case .information: job = InfoJob(request)
         case .shards(let merge): job = Broadcast(request, to: .shards, merge)
         case .nodes(let merge): job = Broadcast(request, to: .members, merge)
-        case .firstReady, .allReady, .together, .split, .local: job = BlockingJob(request, self)
+        case .firstReady, .allReady, .together, .split, .local, .subscription: job = BlockingJob(request, self)
         }
         return begin(job, for: request)
     }

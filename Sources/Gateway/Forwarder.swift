@@ -67,7 +67,9 @@ package final class Forwarder {
     /// The size of the job's requests, and of the replies so far.
     private var requestByteCount = 0
     private(set) var replyByteCount = 0
-    private var mirror: SubscriptionMirror?
+    /// Nil until the client subscribes, monitors or tracks.
+    private(set) var feeds: ClientFeeds?
+    private(set) var isClosed = false
     /// The streams for ordinary commands. Blocking commands and subscriptions have their own.
     private var streams: [NodeID: LinkStream] = [:]
     /// The same by `NodeIndex`, for the present topology.
@@ -85,6 +87,7 @@ package final class Forwarder {
         self.gateway = gateway
         ownProfile = profile
         router = EntryRouter(session, ShardAccess(gateway.executor))
+        router.client = self
     }
 
     package var watchesElsewhere: Bool { router.watchesElsewhere }
@@ -107,11 +110,11 @@ package final class Forwarder {
         alert()
     }
 
-    func alert() { if !exchange(&isAlerted, with: true) { gateway.schedule(self) } }
+    func alert() { if !isClosed, !exchange(&isAlerted, with: true) { gateway.schedule(self) } }
 
     /// Lets the job go on at `time` at the latest.
     func wake(at time: Int64) {
-        guard time < timer?.time ?? .max else { return }
+        guard time < timer?.time ?? .max, !isClosed else { return }
         cancelTimer()
         gateway.setTimer(Timer(forwarder: self, time: time))
     }
@@ -129,9 +132,8 @@ package final class Forwarder {
     func advance() {
         guard exchange(&isAlerted, with: false) else { return }
         guard !isKilled, !session.hasHungUp || mayGoOnWithoutClient() else { return dismissClient() }
-        mirror?.deliverMessages(self)
         if let job { advance(job) }
-        mirror?.releaseOutputIfDue(self)
+        if !isClosed { feeds?.advance(awaitsData: job != nil && !isBlocked) }
     }
 
     private func advance(_ job: any GatewayJob) {
@@ -144,6 +146,7 @@ package final class Forwarder {
         guard job.advance(self, reply) else {
             guard !reply.isEmpty else { return }
             didConsume(byteCount: reply.count)
+            feeds?.tracking?.didReply()
             gateway.host.send(early: reply, to: session)
             return reply.clear()
         }
@@ -153,6 +156,8 @@ package final class Forwarder {
                 start.commandCount * Int(gateway.executor.host.monotonicNanoseconds - start.nanoseconds) / 1000
         }
         endJob()
+        feeds?.willReply()
+        if session.cachesKeys { gateway.executor.tracker.endCaching(session) }
         gateway.host.finishForwarding(for: session, with: reply)
         reply.clear()
     }
@@ -203,8 +208,9 @@ package final class Forwarder {
 
     /// The client has disconnected.
     package func close() {
+        isClosed = true
         endJob()
-        mirror.take()?.close()
+        feeds?.close()
         for stream in streams.values { stream.abandon() }
         streams = [:]
         streamsByIndex = []
@@ -233,6 +239,7 @@ package final class Forwarder {
         guard link.takesRequests else { return nil }
         let stream = streams[member.id].flatMap { $0.isOpen ? $0 : nil } ?? link.openStream(for: self)
         streams[member.id] = stream
+        stream.isOrdinary = true
         while streamsByIndex.count <= Int(index.rawValue) { streamsByIndex.append(nil) }
         streamsByIndex[Int(index.rawValue)] = stream
         return stream
@@ -250,8 +257,7 @@ package final class Forwarder {
     func noteOwnWrite() { gateway.topology.map.members.first.map { noteWrite(on: $0.id) } }
 
     func didReceive(byteCount: Int) {
-        // The messages of a subscriber do not stay with the job.
-        if job != nil, mirror == nil {
+        if job != nil {
             replyByteCount += byteCount
             gateway.heldByteCount += byteCount
         }
@@ -270,7 +276,9 @@ package final class Forwarder {
         alert()
     }
 
-    func topologyDidChange() {
+    /// - Parameter hasNewOwners: whether a slot may have another owner.
+    func topologyDidChange(hasNewOwners: Bool) {
+        if hasNewOwners { feeds?.tracking?.add(.all) }
         // No message or element can reach the client any more. It must look for another node.
         if gateway.topology.map.hasLeftCluster || gateway.topology.map.isForgotten { streamDidEnd(.killed) }
         streamsByIndex.removeAll(keepingCapacity: true)
@@ -278,28 +286,27 @@ package final class Forwarder {
         if job != nil { alert() }
     }
 
-    // MARK: Subscriptions
+    // MARK: Feeds
 
-    /// Whether the client's replies and messages must wait, because members have yet to confirm its subscriptions.
-    package var holdsOutput: Bool { mirror?.holdsOutput == true }
+    /// Whether the client's replies and messages must wait, for example until members have confirmed its subscriptions.
+    package var holdsOutput: Bool { feeds?.holdsOutput == true }
 
-    /// Returns the mirror for a command that changes the subscriptions.
-    func takeMirror() -> SubscriptionMirror {
-        if !session.isSubscriber, !holdsOutput { mirror.take()?.close() }
-        let mirror = mirror ?? SubscriptionMirror()
-        self.mirror = mirror
-        return mirror
+    func needFeeds() -> ClientFeeds {
+        let feeds = feeds ?? ClientFeeds(self)
+        self.feeds = feeds
+        return feeds
     }
 
-    func mirrorAgain() {
-        guard let mirror else { return }
-        mirror.openMissingStreams(self)
-        if mirror.holdsOutput { alert() }
-    }
+    /// Sets whether the client gets the lines of MONITOR from the other members.
+    package func setMonitoring(_ isOn: Bool) { needFeeds().setMonitoring(isOn) }
 
-    /// Closes a mirror that is no longer needed. Returns whether there still is one.
-    func keepsMirror() -> Bool {
-        if !holdsOutput, !session.isSubscriber, !router.isAboutToSubscribe, job == nil { mirror.take()?.close() }
-        return mirror != nil
+    /// Handles a frame about tracking.
+    func didReceive(_ frame: Frame, on stream: LinkStream) {
+        switch frame.kind {
+        case .invalidate: feeds?.tracking?.add(InvalidatedKeys(frame.payload))
+        case .track: feeds?.tracking?.didConfirm(stream)
+        default: gateway.executor.tracker.noteLostTarget(of: session.id)
+        }
+        alert()
     }
 }

@@ -34,20 +34,23 @@ package final class Gateway {
     private let seed: UInt64
     private(set) var topology: Topology
     private var outgoing: [NodeID: OutgoingLink] = [:]
+    private var outgoingByToken: [Poller.Token: OutgoingLink] = [:]
     private var incoming: [Poller.Token: IncomingLink] = [:]
-    /// The values of both dictionaries, because each turn of the worker visits them.
+    /// The values of both dictionaries.
     private var links: (outgoing: [OutgoingLink], incoming: [IncomingLink]) = ([], [])
+    /// The links that are not at rest. A turn visits only these.
+    private var active: (outgoing: [OutgoingLink], incoming: [IncomingLink]) = ([], [])
     private var lastToken = Gateway.tokenBit
     private var forwarders: [Int64: Forwarder] = [:]
     /// The sessions of scatter jobs have negative ids, which no client has.
     private var lastScatterID: Int64 = 0
     private var alerted: [Forwarder] = []
     private var timers = Heap<Forwarder.Timer>()
-    private var recovery: (job: RecoveryJob, forwarder: Forwarder, session: Session)?
+    private var recovery: NodeJob<RecoveryJob>?
+    private var sharedSubscriptions: NodeJob<SharedSubscriptions>?
     private var spareBatches: [Batch] = []
-    /// Whether a link has opened or the members have changed, so that subscriptions may be missing somewhere.
-    private var mustMirrorAgain = false
-    private var mirrorSecond: Int64 = 0
+    /// Whether a link has opened or the members have changed, so that feeds may be missing somewhere.
+    private var haveLinksChanged = false
 
     /// - Parameter seed: a number that no other worker of any run has.
     package init(_ executor: Executor, host: any GatewayHost, seed: UInt64) {
@@ -75,19 +78,15 @@ package final class Gateway {
         for node in left.sorted() { outgoing.removeValue(forKey: node)?.close(because: "it has left the cluster") }
         for link in links.incoming where left.contains(link.entry) { link.close() }
         listLinks()
-        mustMirrorAgain = true
+        haveLinksChanged = true
         coordination.forgetTerms()
-        for forwarder in forwarders.valuesByKey { forwarder.topologyDidChange() }
+        let hasNewOwners = !topology.hasSameOwners(as: former)
+        for forwarder in forwarders.valuesByKey { forwarder.topologyDidChange(hasNewOwners: hasNewOwners) }
     }
 
     /// Closes records of transactions across shards.
     package func recover(_ inDoubt: [Recovery.InDoubt]) {
-        if recovery == nil {
-            let (job, session) = (RecoveryJob(seed: seed), Session(id: 0, worker: executor.index, now: now))
-            let forwarder = Forwarder(session, self, as: .ofNode)
-            forwarder.begin(job, commandCount: 0, byteCount: 0)
-            recovery = (job, forwarder, session)
-        }
+        recovery = recovery ?? NodeJob(RecoveryJob(seed: seed), as: .ofNode, self)
         if let recovery { recovery.job.add(inDoubt, recovery.forwarder) }
     }
 
@@ -104,6 +103,21 @@ package final class Gateway {
         forwarders[session.id] = forwarder
         let job = ScatterJob(audience, Request(words: words).encoded, session, completion)
         forwarder.begin(job, commandCount: 0, byteCount: 0)
+    }
+
+    // MARK: Subscriptions
+
+    var subscriptions: SharedSubscriptions? { sharedSubscriptions?.job }
+
+    func changeSubscriptions(_ change: (SharedSubscriptions) -> Void) {
+        let shared = sharedSubscriptions ?? NodeJob(SharedSubscriptions(), as: .ofSubscriptions, self)
+        sharedSubscriptions = shared
+        change(shared.job)
+        shared.forwarder.alert()
+    }
+
+    func closeSubscribers() {
+        for forwarder in forwarders.valuesByKey where forwarder.session.isSubscriber { forwarder.streamDidEnd(.killed) }
     }
 
     // MARK: Links
@@ -147,13 +161,18 @@ package final class Gateway {
     private func listLinks() {
         incoming = incoming.filter { !$0.value.isClosed }
         links = (outgoing.valuesByKey, incoming.valuesByKey)
+        outgoingByToken = Dictionary(uniqueKeysWithValues: links.outgoing.map { ($0.token, $0) })
     }
 
-    func linkDidOpen() { mustMirrorAgain = true }
+    func linkDidOpen() { haveLinksChanged = true }
+
+    func activate(_ link: OutgoingLink) { active.outgoing.append(link) }
+
+    func activate(_ link: IncomingLink) { active.incoming.append(link) }
 
     package func handle(_ token: Poller.Token, _ readiness: Poller.Readiness) {
         guard let link = incoming[token] else {
-            return links.outgoing.first { $0.token == token }?.handle(readiness) ?? ()
+            return outgoingByToken[token]?.handle(readiness) ?? ()
         }
         link.multiplexer.note(readiness)
         link.receive()
@@ -189,8 +208,8 @@ package final class Gateway {
 
     /// Goes on with the jobs that have news, and writes to the links. Called in each turn of the worker.
     package func continueWork() {
-        for link in links.outgoing where link.multiplexer?.hasWork == true { link.receive() }
-        if exchange(&mustMirrorAgain, with: false) { forwarders.values.forEach { $0.mirrorAgain() } }
+        for link in active.outgoing where link.multiplexer?.hasWork == true { link.receive() }
+        if exchange(&haveLinksChanged, with: false) { connectFeeds() }
         while let timer = timers.first, timer.time <= now { timer.forwarder.timerDidFire() }
         var index = 0
         while index < alerted.count {
@@ -198,17 +217,28 @@ package final class Gateway {
             index += 1
         }
         alerted.removeAll(keepingCapacity: true)
-        for link in links.outgoing { link.flush() }
-        for link in links.incoming {
+        for link in active.outgoing {
+            link.flush()
+            link.isActive = link.multiplexer?.isAtRest == false
+        }
+        active.outgoing.removeAll { !$0.isActive }
+        for link in active.incoming {
             if link.multiplexer.hasWork { link.receive() }
             link.flush()
         }
+        for link in active.incoming { link.isActive = !link.isClosed && !link.multiplexer.isAtRest }
+        active.incoming.removeAll { !$0.isActive }
+    }
+
+    private func connectFeeds() {
+        if subscriptions != nil { changeSubscriptions { $0.linksDidChange() } }
+        for forwarder in forwarders.filter({ $0.value.feeds != nil }).valuesByKey { forwarder.feeds?.linksDidChange() }
     }
 
     /// Whether `continueWork` can do more without an event.
     package var hasWork: Bool {
-        !alerted.isEmpty || mustMirrorAgain || links.outgoing.contains { $0.multiplexer?.hasWork == true }
-            || links.incoming.contains { $0.multiplexer.hasWork }
+        !alerted.isEmpty || haveLinksChanged || active.outgoing.contains { $0.multiplexer?.hasWork == true }
+            || active.incoming.contains { $0.multiplexer.hasWork }
     }
 
     /// When `continueWork` must be called again, in steady milliseconds.
@@ -220,24 +250,19 @@ package final class Gateway {
         for link in links.outgoing { link.tick() }
         for link in links.incoming { link.tick() }
         if links.incoming.contains(where: \.isClosed) { listLinks() }
-        var hasSubscribers = false
-        for forwarder in forwarders.values where forwarder.keepsMirror() { hasSubscribers = true }
-        if hasSubscribers {
-            for member in topology.map.members { _ = link(to: member) }
-            // A member may have got the user that it lacked.
-            if exchange(&mirrorSecond, with: now / 1000) != now / 1000 { mustMirrorAgain = true }
-        }
         reply.clear(keeping: 64 << 10)
     }
 
     package func closeLinks() {
         recovery?.forwarder.close()
+        sharedSubscriptions?.forwarder.close()
         for forwarder in forwarders.values where forwarder.isOfNode { forwarder.close() }
         for link in links.outgoing { link.close(because: "this node stops") }
         for link in links.incoming { link.close() }
         outgoing = [:]
         incoming = [:]
-        links = ([], [])
+        listLinks()
+        active = ([], [])
         alerted = []
     }
 
@@ -245,8 +270,8 @@ package final class Gateway {
 
     /// The bytes that are on their way. They are freed in a moment, so they must evict no key.
     package var queuedByteCount: Int {
-        links.outgoing.reduce(heldByteCount) { $0 + ($1.multiplexer?.bufferedByteCount ?? 0) }
-            + links.incoming.reduce(0) { $0 + $1.multiplexer.bufferedByteCount }
+        active.outgoing.reduce(heldByteCount) { $0 + ($1.multiplexer?.bufferedByteCount ?? 0) }
+            + active.incoming.reduce(0) { $0 + $1.multiplexer.bufferedByteCount }
     }
 
     package func resetStatistics() {
@@ -264,6 +289,20 @@ package final class Gateway {
             links.outgoing.count { $0.isOpen && $0.multiplexer?.link != nil }
             + links.incoming.count { !$0.isClosed && $0.multiplexer.link != nil }
         return figures
+    }
+}
+
+/// A lasting job of the node itself, with a session that is no client.
+private struct NodeJob<Job: GatewayJob> {
+    let job: Job
+    let forwarder: Forwarder
+    private let session: Session
+
+    init(_ job: Job, as profile: ClientProfile, _ gateway: Gateway) {
+        self.job = job
+        session = Session(id: 0, worker: gateway.executor.index, now: gateway.now)
+        forwarder = Forwarder(session, gateway, as: profile)
+        forwarder.begin(job, commandCount: 0, byteCount: 0)
     }
 }
 

@@ -37,4 +37,6 @@ package protocol GatewayHost: AnyObject {
     func admit(_ remote: RemoteSession, _ profile: ClientProfile) throws(SessionRefusal) -> Session
     func remoteIsReadable(_ session: Session)
     func remoteIsWritable(_ session: Session)
+    /// Returns the worker of a client that gets invalidations from now on; nil if this node has no such client.
+    func worker(ofTrackingTarget id: Int64) -> Int?
 }

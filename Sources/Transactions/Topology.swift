@@ -15,6 +15,8 @@ public final class Topology {
     public let shards: [Shard]
     /// Commands on data that name no key run at the owner of this slot. It is the own shard, if that has slots.
     public let homeSlot: Int
+    /// Whether a member lacks `Capabilities.clusterView`.
+    public let hasOlderMember: Bool
     private let primaries: Set<NodeID>
 
     public init(_ map: SlotMap) {
@@ -29,6 +31,7 @@ public final class Topology {
         }
         self.map = map
         self.shards = shards
+        hasOlderMember = map.members.contains { $0.lacks(.clusterView) }
         primaries = Set(shards.compactMap { map.member($0.primary)?.id })
         homeSlot = (shards.first { map.isMine($0.firstSlot) } ?? shards.first)?.firstSlot ?? 0
     }
@@ -37,6 +40,14 @@ public final class Topology {
     public func owner(of slot: Int) -> NodeID? { map.owner(of: slot).flatMap(map.member)?.id }
 
     public func isPrimary(_ node: NodeID) -> Bool { primaries.contains(node) }
+
+    /// Whether the same nodes serve the same slots.
+    public func hasSameOwners(as other: Topology) -> Bool {
+        map.health == other.map.health
+            && shards.elementsEqual(other.shards) {
+                $0.slots == $1.slots && owner(of: $0.firstSlot) == other.owner(of: $1.firstSlot)
+            }
+    }
 
     public func areOnOneShard(_ slots: some Collection<Int>) -> Bool {
         guard let first = slots.first.map(map.owner) else { return true }

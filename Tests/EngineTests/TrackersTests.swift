@@ -14,7 +14,7 @@ import Testing
         #expect(trackers[7] === session)
         session.tracking = nil
         trackers.update(session)
-        #expect(trackers.count == 0)
+        #expect(trackers.clientCount == 0)
     }
 
     @Test func `hold invalidations back only while a blocked command runs again`() {

@@ -21,7 +21,7 @@ public enum Routing: Equatable, Sendable {
     case cursor
     case watch
     case transaction
-    /// On the entry node, after all other members have made the same change of subscriptions.
+    /// On the entry node. The reply waits until all other members know the change of subscriptions.
     case subscription
     /// On the entry node, with the section Keyspace of all shards.
     case information

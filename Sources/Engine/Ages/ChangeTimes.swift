@@ -2,8 +2,8 @@
 //
 // Keys share the places of a table, and its times wrap around after 71 minutes. Both can only make a key look younger.
 
-import ApusCluster
-import ApusKeyspace
+internal import ApusCluster
+internal import ApusKeyspace
 
 /// Guarded by the partition's lock.
 final class ChangeTimes {

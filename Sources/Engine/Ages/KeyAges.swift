@@ -2,11 +2,11 @@
 //
 // Writes note their time only while gateways ask for ages. The first question switches that on.
 
-import ApusCluster
-import ApusCommands
-import ApusKeyspace
-import ApusProtocol
-import Synchronization
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import Synchronization
 
 /// The switch of a node. Thread: any.
 package final class KeyAges: Sendable {

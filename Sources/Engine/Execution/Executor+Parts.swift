@@ -52,6 +52,9 @@ extension Executor {
     /// Whether the commands of the primary are running.
     public var isFollowing: Bool { origin.isPrimary }
 
+    /// Whether commands may have posted invalidations or lines of MONITOR.
+    package var hasListeners: Bool { obstacles.contains(.monitored) || tracker.hasSessions }
+
     var obstacles: Session.Obstacles { workerObstacles.all }
 
     var scriptRunner: ScriptRunner { scriptSlot.runner(for: self) }

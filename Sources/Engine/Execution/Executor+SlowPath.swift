@@ -32,6 +32,8 @@ extension Executor {
         let isQueued = work.isQueued
         // The node that runs the transaction makes the other checks at EXEC.
         if isQueued, session.isRouted { return queue(command, arguments, session, replyMark: mark) }
+        // `take` asks no router about a key of this node, but only remote sessions track for a client of the gateway.
+        if session.cachesKeys, session.router?.mayRunHere(command, arguments) == false { return .elsewhere }
         var placement =
             isQueued
             ? placeQueued(command, arguments, session)

@@ -19,6 +19,8 @@ public final class Broker {
     private let core: Core
     private let call: Call
     private var shardChannelCheck = ShardChannelCheck()
+    /// The number of subscriptions that have begun or ended on this worker.
+    package private(set) var changeCount = 0
 
     init(_ executor: Executor) {
         self.executor = executor
@@ -130,6 +132,20 @@ public final class Broker {
         }
     }
 
+    /// Pushes a message that has begun on another node to the clients of this worker's gateway.
+    ///
+    /// - Parameters:
+    ///   - words: as a subscriber gets them.
+    ///   - serial: later subscriptions were not known there yet.
+    package func deliver(relayed words: [Bytes], _ kind: ChannelKind, upTo serial: Int) {
+        guard let list = core.channels.list(of: HashableBytes(words[1]), kind, worker: executor.index) else { return }
+        let frame = PushedFrame(words)
+        for subscription in list.subscriptions where subscription.serial <= serial {
+            let session = subscription.session
+            if session.isRouted, !session.isRemote { executor.host.push(frame, to: session) }
+        }
+    }
+
     // MARK: Subscribing
 
     func subscribe(_ session: Session, to name: Bytes, _ kind: ChannelKind) {
@@ -139,6 +155,18 @@ public final class Broker {
         subscription.list.add(subscription)
         subscriptions[kind].insert(subscription)
         session.subscriptions = subscriptions
+        noteChange(of: subscription, isOn: true)
+    }
+
+    /// Lets one session stand for a number of subscribers, which may be 0.
+    package func subscribe(_ session: Session, to topic: Topic, weight: Int) {
+        topic.name.withBytes { name in
+            guard weight > 0 else { return unsubscribe(session, from: name, topic.kind) }
+            subscribe(session, to: name, topic.kind)
+            if let subscription = session.subscriptions?[topic.kind][HashableBytes(name)] {
+                core.channels.setWeight(of: subscription, to: weight)
+            }
+        }
     }
 
     func unsubscribe(_ session: Session, from name: Bytes, _ kind: ChannelKind) {
@@ -157,6 +185,14 @@ public final class Broker {
     private func end(_ subscription: Subscription) {
         subscription.list.remove(subscription)
         core.channels.unsubscribe(subscription)
+        noteChange(of: subscription, isOn: false)
+    }
+
+    private func noteChange(of subscription: Subscription, isOn: Bool) {
+        changeCount += 1
+        subscription.serial = changeCount
+        let channel = subscription.channel
+        subscription.session.router?.subscriptionDidChange(Topic(channel.kind, channel.name.bytes), isOn: isOn)
     }
 
     /// Ends the subscriptions of this worker's clients to shard channels whose slot this node has lost, and tells the
@@ -223,13 +259,8 @@ extension Session {
         subscriptions?[kind][HashableBytes(name)] != nil
     }
 
-    /// The words of commands that make the same subscriptions. Each has one, which a user may be denied alone.
-    public final var subscribingRequests: [[[UInt8]]] {
-        [(ChannelKind.plain, "SUBSCRIBE"), (.pattern, "PSUBSCRIBE"), (.sharded, "SSUBSCRIBE")].flatMap {
-            kind,
-            command in
-            (subscriptions?[kind].names ?? []).map { [Array(command.utf8), $0] }
-        }
+    package final var topics: [Topic] {
+        ChannelKind.allCases.flatMap { kind in (subscriptions?[kind].names ?? []).map { Topic(kind, $0) } }
     }
 
     /// Notes whether the client is a subscriber. With RESP2, it may then only send a few commands, because it could not

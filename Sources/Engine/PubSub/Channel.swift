@@ -1,13 +1,21 @@
 // A channel or a pattern, and the clients that are subscribed to it.
 
 /// The three kinds of subscriptions.
-public enum ChannelKind: Sendable {
+public enum ChannelKind: UInt8, CaseIterable, Sendable {
     /// SUBSCRIBE.
     case plain
     /// PSUBSCRIBE: all channels whose name matches the pattern.
     case pattern
     /// SSUBSCRIBE. In a cluster, the channel belongs to a slot.
     case sharded
+}
+
+/// The name of a channel or a pattern.
+package struct Topic: Hashable, Sendable {
+    package let kind: ChannelKind
+    package let name: [UInt8]
+
+    package init(_ kind: ChannelKind, _ name: [UInt8]) { (self.kind, self.name) = (kind, name) }
 }
 
 /// A channel or a pattern with at least one subscriber on this node.
@@ -59,6 +67,10 @@ final class Subscription {
     /// The number of the last message that was published before the subscription. The client gets only messages with
     /// higher numbers, even if earlier ones are still in its worker's mailbox.
     let start: Int
+    /// The number of clients that it stands for.
+    var weight = 1
+    /// `Broker.changeCount` after it was made.
+    var serial = 0
     /// The position in the list of the worker.
     fileprivate(set) var position = 0
 

@@ -110,14 +110,23 @@ public final class ChannelRegistry: Sendable {
     }
 
     func unsubscribe(_ subscription: Subscription) {
-        let (channel, list) = (subscription.channel, subscription.list)
+        let (channel, list, weight) = (subscription.channel, subscription.list, subscription.weight)
         state.withLock { state in
-            list.count -= 1
+            list.count -= weight
             guard channel.count == 0 else { return }
             state[channel.kind][channel.name] = nil
             if channel.kind == .pattern { state.patternIndex.remove(channel) }
             channelCount.subtract(1, ordering: .releasing)
         }
+    }
+
+    func setWeight(of subscription: Subscription, to weight: Int) {
+        let (list, change) = (subscription.list, weight - exchange(&subscription.weight, with: weight))
+        state.withLock { _ in list.count += change }
+    }
+
+    func list(of name: HashableBytes, _ kind: ChannelKind, worker: Int) -> SubscriberList? {
+        state.withLock { $0[kind][name]?.lists[worker] }
     }
 
     /// Returns the worker's list of subscribers for each shard channel.

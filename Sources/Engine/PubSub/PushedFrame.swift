@@ -1,6 +1,6 @@
 // A message that the server sends without a request, such as a published message or an invalidation.
 
-internal import ApusProtocol
+package import ApusProtocol
 internal import Synchronization
 
 /// An encoded message. All receivers on all workers share its bytes.
@@ -18,7 +18,7 @@ public final class PushedFrame: Sendable {
     private let ofVersion3 = AtomicLazyReference<Text>()
 
     /// Encodes `words`: a push in RESP3, an array in RESP2.
-    init(_ words: [Bytes]) {
+    package init(_ words: [Bytes]) {
         let byteCount = words.reduce(64) { $0 + $1.count + 24 }
         let buffer = ReplyBuffer(capacity: byteCount)
         buffer.array(words.count)

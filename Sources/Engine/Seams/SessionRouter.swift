@@ -32,6 +32,14 @@ package struct WaitSignal {
     }
 }
 
+package enum TrackingEvent {
+    case optionsChanged
+    /// Nil stands for all keys.
+    case invalidated([[UInt8]]?)
+    /// The client of REDIRECT has disconnected.
+    case lostTarget
+}
+
 /// A routed session sees the cluster as one server: it gets no redirection, and may use keys of several slots. The
 /// executor asks no router about a command with one key that this node serves.
 ///
@@ -59,6 +67,10 @@ package protocol SessionRouter: AnyObject {
     func relays(_ message: Bytes, to channel: Bytes) -> Bool
     /// The running command has read a key that has changed lately. It needs `Obstacles.reportsAges`.
     func didRead(slot: Int, ageMicroseconds: UInt32)
+    /// The session has begun or ended a subscription.
+    func subscriptionDidChange(_ topic: Topic, isOn: Bool)
+    /// Takes the place of a message to a tracking client.
+    func track(_ event: TrackingEvent)
     func watchesDidEnd()
     func sessionDidEnd()
 }
@@ -74,6 +86,7 @@ extension SessionRouter {
     package func relays(_ message: Bytes, to channel: Bytes) -> Bool { false }
     package func scriptNeedsOtherShards() {}
     package func didRead(slot: Int, ageMicroseconds: UInt32) {}
+    package func subscriptionDidChange(_ topic: Topic, isOn: Bool) {}
     package func watchesDidEnd() {}
     package func sessionDidEnd() {}
 }

@@ -153,6 +153,12 @@ package struct ShardAccess {
         }
     }
 
+    /// Notes for a tracking session that it has read a key outside of a command.
+    package func track(_ name: KeyName, for session: Session) {
+        guard session.tracking?.remembersKeys == true else { return }
+        withKey(name) { executor.tracker.remember($0, for: session.sessionAddress) }
+    }
+
     /// Lets indexes read a key again after a raw change.
     package func reindex(_ key: Key, in database: Int) {
         if executor.observers(of: key).hasFeatures { executor.report(.written, of: key, database: database) }

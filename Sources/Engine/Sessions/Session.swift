@@ -90,9 +90,13 @@ open class Session {
     /// The commands of this session, if they are not those of the node. The node keeps the table alive.
     @safe public final unowned(unsafe) var ownTable: CommandTable?
     /// Nil for an ordinary client.
-    package final var router: (any SessionRouter)? { didSet { isRouted = router != nil } }
+    package final var router: (any SessionRouter)? {
+        didSet { (isRouted, isRemote) = (router != nil, router?.servesAnotherNode == true) }
+    }
     /// Whether there is a `router`. This is cheaper than a look at it.
     public private(set) final var isRouted = false
+    /// Whether its requests come from the gateway of a node, and not from a client.
+    public private(set) final var isRemote = false
     /// Changes with each setting that another node needs to run commands for the client.
     public private(set) final var profileVersion = 0
 
@@ -197,7 +201,10 @@ open class Session {
     open var mayDebug: Bool { true }
 
     /// Whether only the rights of the user can keep the next request from being forwarded.
-    public final var mayForwardDirectly: Bool { obstacles.isSubset(of: .restricted) && partial.isUntouched }
+    public final var mayForwardDirectly: Bool {
+        obstacles.isSubset(of: [.restricted, .tracksReads]) && partial.isUntouched
+            && !(cachesKeys && tracking?.isCachingGiven == true)
+    }
 
     public final var sessionAddress: SessionAddress { SessionAddress(worker: worker, id: id) }
 

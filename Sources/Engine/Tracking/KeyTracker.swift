@@ -24,16 +24,19 @@ public final class KeyTracker {
     /// - Parameter tracking: nil for off. Its list of prefixes must begin with those that the session already has.
     public func setTracking(_ tracking: Tracking?, for session: Session) {
         let (address, present) = (session.sessionAddress, session.tracking)
-        if let tracking {
+        // A client of the gateway hears of all changes from its remote sessions, also of those on this node.
+        let isDirect = !session.isRouted || session.isRemote
+        if let tracking, isDirect {
             let isSame = tracking.options == present?.options
             let new = tracking.prefixes.dropFirst(isSame ? present?.prefixes.count ?? 0 : 0)
             core.broadcasts.add(address, new, includingOwnChanges: !tracking.options.contains(.noLoop))
-        } else if let present {
+        } else if let present, isDirect {
             core.broadcasts.remove(address, present.prefixes)
         }
         session.tracking = tracking
         core.trackingTotals.add(clients: (tracking == nil ? 0 : 1) - (present == nil ? 0 : 1))
         trackers.update(session)
+        session.router?.track(.optionsChanged)
         // All later commands must report their changes.
         let isOn = core.broadcasts.prefixCount > 0
         if core.conditions.current.isBroadcasting != isOn {
@@ -47,7 +50,8 @@ public final class KeyTracker {
     }
 
     /// The number of clients of this worker that have switched tracking on.
-    public var clientCount: Int { trackers.count }
+    public var clientCount: Int { trackers.clientCount }
+    var hasSessions: Bool { !trackers.isEmpty }
 
     // MARK: Remembering keys
 
@@ -64,20 +68,23 @@ public final class KeyTracker {
     }
 
     /// Ends the effect of CLIENT CACHING. It applies to one command or transaction, even if that is refused.
-    func endCaching(_ session: Session) {
+    package func endCaching(_ session: Session) {
         if session.transaction == nil, !executor.isInTransaction { session.tracking?.isCachingGiven = false }
     }
 
     func rememberKeys(of command: Command, _ arguments: Arguments, for client: SessionAddress) {
         for index in command.allKeyPositions(in: arguments) {
-            let key = core.partitions.key(arguments[index])
-            let observers = executor.observers(of: key)
-            let isFirst = observers.tracked.isEmpty
-            let name = HashableBytes(key.bytes)
-            observers.tracked.insert(name, for: client, core.trackingTotals)
-            if isFirst { executor.observersDidChange(of: observers.partition) }
-            limitTracking(in: observers, to: executor.settings.trackedKeyLimit, sparing: name)
+            remember(core.partitions.key(arguments[index]), for: client)
         }
+    }
+
+    func remember(_ key: Key, for client: SessionAddress) {
+        let observers = executor.observers(of: key)
+        let isFirst = observers.tracked.isEmpty
+        let name = HashableBytes(key.bytes)
+        observers.tracked.insert(name, for: client, core.trackingTotals)
+        if isFirst { executor.observersDidChange(of: observers.partition) }
+        limitTracking(in: observers, to: executor.settings.trackedKeyLimit, sparing: name)
     }
 
     /// Whether `tracking-table-max-keys` is exceeded.
@@ -172,7 +179,18 @@ public final class KeyTracker {
     fileprivate func push(_ invalidation: Invalidation, toTracker id: Int64, isBroadcast: Bool? = nil) {
         guard let session = trackers[id], let tracking = session.tracking else { return }
         guard isBroadcast == nil || isBroadcast == tracking.options.contains(.broadcast) else { return }
-        guard let target = tracking.target else {
+        if let router = session.router {
+            router.track(.invalidated(invalidation.keys))
+        } else {
+            push(invalidation, for: session)
+        }
+    }
+
+    /// Sends an invalidation that a router has passed on. Nil stands for all keys.
+    package func push(invalidated keys: [[UInt8]]?, for session: Session) { push(Invalidation(keys), for: session) }
+
+    private func push(_ invalidation: Invalidation, for session: Session) {
+        guard let target = session.tracking?.target else {
             if session.version == 3 { executor.host.push(invalidation.push, to: session) }
             return
         }
@@ -199,10 +217,11 @@ public final class KeyTracker {
     }
 
     /// Tells a client that its REDIRECT target has disconnected.
-    private func noteLostTarget(of id: Int64) {
+    package func noteLostTarget(of id: Int64) {
         guard let session = trackers[id], let target = session.tracking?.target else { return }
         session.tracking?.isTargetGone = true
-        guard session.version == 3 else { return }
+        if session.isRemote { session.router?.track(.lostTarget) }
+        guard session.version == 3, !session.isRemote else { return }
         let notice = ReplyBuffer(capacity: 64)
         notice.version = 3
         notice.push(2)

@@ -11,13 +11,20 @@ struct Trackers {
     /// The invalidations that this command has caused. They are posted after its reply.
     private var heldBack: [Delivery] = []
 
-    var count: Int { sessions.count }
+    /// Without remote sessions.
+    private(set) var clientCount = 0
+
+    var isEmpty: Bool { sessions.isEmpty }
     var ids: some Collection<Int64> { sessions.keys }
 
     subscript(id: Int64) -> Session? { sessions[id] }
 
     /// Adds or removes a session after its tracking has changed.
-    mutating func update(_ session: Session) { sessions[session.id] = session.tracking == nil ? nil : session }
+    mutating func update(_ session: Session) {
+        let formerCount = sessions.count
+        sessions[session.id] = session.tracking == nil ? nil : session
+        if !session.isRemote { clientCount += sessions.count - formerCount }
+    }
 
     /// Holds invalidations back until `endRetry`.
     mutating func beginRetry(ofSession id: Int64) { retryingSessionID = id }

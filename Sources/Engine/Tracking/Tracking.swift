@@ -4,6 +4,7 @@
 // invalidation (`TrackedKeys`). With BCAST, clients are told about all keys that begin with a prefix, whether they have
 // read them or not (`Broadcasts`).
 
+public import ApusCluster
 internal import ApusProtocol
 
 /// The options and the state of CLIENT TRACKING for one client.
@@ -27,6 +28,8 @@ public struct Tracking {
     public let options: Options
     /// The client that gets the messages instead; nil for the client itself.
     public let target: SessionAddress?
+    /// Set if `target` is a client of another node's gateway. Only its id counts then.
+    public var targetNode: NodeID?
     /// With BCAST, the prefixes of the keys.
     public let prefixes: [[UInt8]]
     /// Whether CLIENT CACHING applies to the next command.
@@ -42,7 +45,7 @@ public struct Tracking {
     public var byteCount: Int { prefixes.reduce(0) { $0 + $1.count + 160 } }
 
     /// Whether the keys that the next command reads must be remembered.
-    var remembersKeys: Bool {
+    package var remembersKeys: Bool {
         if options.contains(.broadcast) { return false }
         return options.contains(.optIn) ? isCachingGiven : !(options.contains(.optOut) && isCachingGiven)
     }
@@ -50,6 +53,7 @@ public struct Tracking {
 
 /// A message about changed keys, encoded once for all its receivers.
 final class Invalidation: Sendable {
+    let keys: [[UInt8]]?
     /// For clients with RESP3.
     let push: PushedFrame
     /// For subscribers with RESP2. They get it as a message of a channel.
@@ -57,6 +61,7 @@ final class Invalidation: Sendable {
 
     /// - Parameter keys: the changed keys; nil if all keys have changed.
     init(_ keys: [[UInt8]]?) {
+        self.keys = keys
         push = Self.frame(keys, version: 3) { buffer in
             buffer.push(2)
             buffer.bulk("invalidate")

@@ -1,8 +1,8 @@
 // Turns the answers to the parts of a `Batch` into the replies to its commands, in their order.
 
-import ApusCommands
-import ApusProtocol
-import ApusTransactions
+internal import ApusCommands
+internal import ApusProtocol
+internal import ApusTransactions
 
 struct BatchReplies {
     /// A stream drops its written replies when they have so many bytes.

@@ -115,6 +115,10 @@ final class BlockingJob: GatewayJob {
             }
         }
         client.isIdleConsumer = client.isBlocked
+        // Its remote sessions end with it, so no node would report a change of the keys that it has read.
+        if !command.mayChangeAnything, client.session.tracking?.remembersKeys == true, let layout {
+            client.feeds?.tracking?.add(InvalidatedKeys(keys: slots.indices.map { words[layout.position(ofKey: $0)] }))
+        }
         write(to: reply, client.gateway)
         return true
     }

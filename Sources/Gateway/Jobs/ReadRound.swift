@@ -4,9 +4,9 @@
 // the age of each young key, and the entry node compares it with the time that has passed. Both are durations, so no
 // clocks must agree.
 
-import ApusCommands
-import ApusEngine
-import ApusProtocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
 
 /// The youngest key of a read, if it is below `KeyAges.horizonMicroseconds`.
 struct KeyAge: Equatable {

@@ -1,9 +1,9 @@
 // A MULTI that only reads keys of several shards. It tries a `ReadRound`, and else becomes a `CrossShardJob`.
 
-import ApusCommands
-import ApusEngine
-import ApusLink
-import ApusProtocol
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusLink
+internal import ApusProtocol
 
 final class SnapshotJob: GatewayJob {
     private let transaction: Transaction

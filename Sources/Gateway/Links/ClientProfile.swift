@@ -20,6 +20,11 @@ package struct ClientProfile: Equatable {
     package var isNoTouch = false
     package var isNoEvict = false
     package var fieldsets: [Fieldset] = []
+    /// Whether the session only gets messages. It has no user, and runs no command. It needs `LinkVersion.third`.
+    package var onlyListens = false
+    /// The id of the client on the entry node; 0 if that has version 1.1.
+    package var clientID: Int64 = 0
+    package var usesTLS = false
 
     package init(peer: SocketAddress, local: SocketAddress) {
         self.peer = peer
@@ -35,11 +40,18 @@ package struct ClientProfile: Equatable {
         return profile
     }
 
+    static var ofSubscriptions: ClientProfile {
+        var profile = ClientProfile(peer: .inProcess, local: .inProcess)
+        profile.name = Array("gateway-subscriptions".utf8)
+        profile.onlyListens = true
+        return profile
+    }
+
     /// An array in RESP. Later versions may add elements at its end.
     var encoded: [UInt8] {
         let buffer = ReplyBuffer(capacity: 256)
         func write(_ words: [[UInt8]]) { for word in words { word.withBytes(buffer.bulk) } }
-        buffer.array(12)
+        buffer.array(15)
         write([Array(peer.host.utf8), Array(local.host.utf8), name, user, rules])
         for number in [peer.port, local.port, database, Int(version), isNoTouch ? 1 : 0, isNoEvict ? 1 : 0] {
             buffer.integer(number)
@@ -49,6 +61,7 @@ package struct ClientProfile: Equatable {
             buffer.array(fieldset.count)
             write(fieldset)
         }
+        for number in [onlyListens ? 1 : 0, clientID, usesTLS ? 1 : 0] { buffer.integer(number) }
         return buffer.unsent.array
     }
 
@@ -69,5 +82,8 @@ package struct ClientProfile: Equatable {
         isNoTouch = numbers[4] != 0
         isNoEvict = numbers[5] != 0
         fieldsets = reply[11].elements.map { $0.elements.compactMap(\.bytes) }.filter { !$0.isEmpty }
+        onlyListens = reply[12].integer == 1
+        clientID = Int64(reply[13].integer ?? 0)
+        usesTLS = reply[14].integer == 1
     }
 }

@@ -35,6 +35,14 @@ struct Frame {
         case publish
         /// From the owner, before the reply to a read: a `KeyAge`.
         case age
+        /// A `SubscriptionChange`.
+        case subscribe
+        /// From the entry node: a `RemoteTracking`. From the owner: its confirmation, if it needs one.
+        case track
+        /// `InvalidatedKeys`, for a tracking client or for its target.
+        case invalidate
+        /// From the owner: the target of `RemoteTracking.redirects` has disconnected.
+        case lostTarget
     }
 
     static let headerByteCount = 9

@@ -12,6 +12,9 @@ final class IncomingLink {
     private static let silenceMilliseconds: Int64 = 60_000
     /// After a change of the secret, the entry node has so long to finish its requests and to connect again.
     private static let graceMilliseconds: Int64 = 3000
+    /// After so long without a ping, the entry node may have failed to pass invalidations on.
+    private static let doubtMilliseconds: Int64 = 2000
+    private static let malformedText = "ERR A node has not understood the gateway"
 
     let entry: NodeID
     let multiplexer: Multiplexer
@@ -26,6 +29,9 @@ final class IncomingLink {
     private var remoteSessions: [UInt32: RemoteSession] = [:]
     private var heardAt: Int64
     private var trustedAt: Int64
+    private var doubtedAt = Int64.min
+    /// Whether the gateway visits it in each turn.
+    var isActive = false
 
     /// - Parameter isTrusted: whether the secret that the entry node has proved is still valid.
     init(
@@ -42,6 +48,8 @@ final class IncomingLink {
         self.isLocal = isLocal
         heardAt = gateway.now
         trustedAt = gateway.now
+        multiplexer.onActivity = { [unowned self] in if !exchange(&isActive, with: true) { self.gateway.activate(self) }
+        }
         multiplexer.send(.pong, LinkVersion.announcement)
     }
 
@@ -62,6 +70,9 @@ final class IncomingLink {
     func tick() {
         guard multiplexer.link != nil else { return }
         if isTrusted() { trustedAt = gateway.now }
+        if gateway.now - heardAt > Self.doubtMilliseconds, exchange(&doubtedAt, with: heardAt) != heardAt {
+            for remote in remoteSessions.valuesByKey { remote.invalidateTarget(.all) }
+        }
         if gateway.now - heardAt > Self.silenceMilliseconds {
             // This worker may have been the one that stood still.
             multiplexer.note(.readable)
@@ -105,12 +116,23 @@ final class IncomingLink {
         case .ping:
             if !frame.payload.isEmpty { version = LinkVersion(announced: frame.payload) }
             if !multiplexer.isFull { multiplexer.send(.pong) }
-        case .pong, .publish, .age: break
+        case .subscribe, .track:
+            do throws(MalformedMessage) {
+                if frame.kind == .track {
+                    remote?.apply(try RemoteTracking(frame.payload))
+                } else {
+                    remote?.apply(try SubscriptionChange(frame.payload))
+                }
+            } catch {
+                if let remote { refuse(remote, Self.malformedText) }
+            }
+        case .invalidate: remote?.invalidateTarget(InvalidatedKeys(frame.payload))
+        case .pong, .publish, .age, .lostTarget: break
         }
     }
 
     private func adopt(_ profile: ClientProfile?, for remote: RemoteSession) {
-        guard let profile else { return refuse(remote, "ERR A node has not understood the gateway") }
+        guard let profile else { return refuse(remote, Self.malformedText) }
         do throws(SessionRefusal) {
             remote.attach(try gateway.host.admit(remote, profile), on: gateway.executor)
             remoteSessions[remote.number] = remote

@@ -22,6 +22,9 @@ final class LinkStream: StreamEnd {
     var waitsForRoom = false
     /// Whether a job waits for a reply that the owner is working on, and not just for a key or a message.
     var owesWork = false
+    /// Whether it is the client's lasting stream for commands on this node. Only that one tracks keys.
+    var isOrdinary = false
+    var isFeed = false
     /// The young keys of the present `ReadRound`.
     var ages: [KeyAge] = []
     /// The bytes that were removed from the start of `received`.
@@ -48,6 +51,9 @@ final class LinkStream: StreamEnd {
 
     var node: NodeID { link.node }
     var isOpen: Bool { ending == nil }
+    var hasProfile: Bool { profileVersion != nil }
+    var hasNews: Bool { !input.isEmpty || !isOpen }
+    var isBackedUp: Bool { multiplexer.isBackedUp }
 
     // MARK: Sending
 
@@ -64,6 +70,9 @@ final class LinkStream: StreamEnd {
         }
         if exchange(&self.options, with: options) != options { send(.options, options.encoded) }
         if forwarder.session.hasHungUp { tellHangUp() }
+        if forwarder.session.cachesKeys, isOrdinary, let tracking = forwarder.session.tracking {
+            forwarder.feeds?.tracking?.prepare(self, tracking)
+        }
     }
 
     func tellHangUp() {
@@ -101,8 +110,10 @@ final class LinkStream: StreamEnd {
             input.reserve(min(scanner.expectedEnd - input.count, 1 << 29) + Multiplexer.portion)
         }
         input.append(bytes)
-        forwarder?.didReceive(byteCount: bytes.count)
+        forwarder?.didReceive(byteCount: isFeed ? 0 : bytes.count)
     }
+
+    func receive(_ frame: Frame) { forwarder?.didReceive(frame, on: self) }
 
     func didRelayMessage() { forwarder?.hasPublished = true }
 

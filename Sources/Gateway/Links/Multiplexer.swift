@@ -23,6 +23,8 @@ final class Multiplexer {
     /// Nil if the other end is on this worker.
     let link: (any LinkConnection)?
 
+    /// Called when there may be something to write or to read.
+    var onActivity: () -> Void = {}
     /// Whether the socket may have more bytes.
     private var isReadable = false
     private var isPeerClosed = false
@@ -50,6 +52,10 @@ final class Multiplexer {
     }
 
     var isFull: Bool { output.count >= Self.fullByteCount }
+    /// Whether the frames that wait for no room must stop, too.
+    var isBackedUp: Bool { output.count >= 32 << 20 }
+    /// Whether turns may skip it until `onActivity`. Nothing reports the bytes from the same worker.
+    var isAtRest: Bool { link != nil && !hasWork && bufferedByteCount == 0 && link?.unsentByteCount == 0 }
     var bufferedByteCount: Int { output.count + (link?.unread.count ?? 0) }
     /// Whether `flush` or `receive` can do more without an event.
     var hasWork: Bool { isReadable || input?.isEmpty == false || !queue.isEmpty && !isFull }
@@ -57,12 +63,14 @@ final class Multiplexer {
     // MARK: Sending
 
     func send(_ kind: Frame.Kind, on stream: UInt32 = 0, _ payload: [UInt8] = []) {
+        if output.isEmpty { onActivity() }
         payload.withBytes { Frame(kind: kind, stream: stream, payload: $0).write(to: output) }
     }
 
     /// Takes the first of `bytes`, and returns their number. If some are left, `end` gets a turn later.
     func send(_ bytes: Bytes, on stream: UInt32, of end: some StreamEnd) -> Int {
         guard !end.waitsForRoom else { return 0 }
+        if output.isEmpty { onActivity() }
         let count = isFull ? 0 : min(bytes.count, Self.portion)
         if count > 0 { Frame(kind: .data, stream: stream, payload: bytes[0..<count]).write(to: output) }
         if count < bytes.count {
@@ -92,6 +100,7 @@ final class Multiplexer {
     // MARK: Receiving
 
     func note(_ readiness: Poller.Readiness) {
+        onActivity()
         // An event with urgent data needs the same care, because a read stops at them.
         if !readiness.isDisjoint(with: [.peerClosed, .failed, .urgent]) { isPeerClosed = true }
         if readiness != .writable, link?.isClosed == false { isReadable = true }

@@ -5,6 +5,7 @@ internal import ApusEngine
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
+internal import ApusTransactions
 
 /// Each worker has at most one to each member. Thread: the worker's.
 final class OutgoingLink {
@@ -35,11 +36,13 @@ final class OutgoingLink {
     private(set) var hasFailed = false
     /// Whether the node has had slots, and has lost all of them.
     var isReplaced = false
+    /// Whether the gateway visits it in each turn.
+    var isActive = false
     /// That of the owner, while the link is open.
     private(set) var version = LinkVersion.latest
 
     @safe private unowned(unsafe) let gateway: Gateway
-    private var state = State.closed(until: 0)
+    private var state = State.closed(until: 0) { didSet { watchActivity() } }
     private var address = SocketAddress.inProcess
     private var greeting: (any LinkGreeting)?
     /// Whether a node has answered on this connection. A proxy before a dead node accepts and closes without a word.
@@ -66,6 +69,12 @@ final class OutgoingLink {
         heardAt = gateway.now
         usedAt = gateway.now
         if let own { state = .open(own) }
+        watchActivity()
+    }
+
+    private func watchActivity() {
+        multiplexer?.onActivity = { [unowned self] in if !exchange(&isActive, with: true) { gateway.activate(self) } }
+        multiplexer?.onActivity()
     }
 
     var multiplexer: Multiplexer? {
@@ -78,6 +87,7 @@ final class OutgoingLink {
     var isOpen: Bool { if case .open = state { true } else { false } }
     /// A retiring link pauses for one tick in ten. So it runs dry, but a long command does not stop the others.
     var takesRequests: Bool { isOpen && !isSilent && (retiringTickCount == 0 || retiringTickCount % 10 != 1) }
+    var leadsToPrimary: Bool { gateway.topology.isPrimary(node) }
     /// Whether waiting for the link is useless.
     var isRefused: Bool { refusalCount >= Self.refusalLimit }
     /// Why the link takes no requests, or has ended.
@@ -94,6 +104,13 @@ final class OutgoingLink {
         let stream = LinkStream(lastStream, on: self, multiplexer, for: forwarder)
         streams[lastStream] = stream
         forwarder.didOpen(stream)
+        return stream
+    }
+
+    /// Opens a stream whose bytes do not belong to the client's job.
+    func openFeed(for forwarder: Forwarder) -> LinkStream {
+        let stream = openStream(for: forwarder)
+        stream.isFeed = true
         return stream
     }
 
@@ -198,6 +215,7 @@ final class OutgoingLink {
         if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
         switch frame.kind {
         case .data: streams[frame.stream]?.receive(frame.payload)
+        case .invalidate, .track, .lostTarget: streams[frame.stream]?.receive(frame)
         case .age:
             guard let age = KeyAge(frame.payload) else { return ending = "it has sent invalid bytes" }
             streams[frame.stream]?.ages.append(age)

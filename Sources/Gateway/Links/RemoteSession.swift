@@ -23,6 +23,7 @@ package final class RemoteSession: StreamEnd {
     var waitsForRoom = false
     package private(set) var session: Session?
     private(set) var router: RemoteRouter?
+    private var executor: Executor?
 
     /// Nil after the end.
     private var link: IncomingLink?
@@ -80,6 +81,7 @@ package final class RemoteSession: StreamEnd {
     func attach(_ session: Session, on executor: Executor) {
         assert(self.session ?? session === session)
         self.session = session
+        self.executor = executor
         router = router ?? RemoteRouter(session, on: executor)
         router?.remote = self
         session.router = router
@@ -87,6 +89,7 @@ package final class RemoteSession: StreamEnd {
 
     /// Returns the session, which the caller must close.
     func detach() -> Session? {
+        invalidateTarget(.all)
         link = nil
         router = nil
         return session.take()
@@ -94,6 +97,13 @@ package final class RemoteSession: StreamEnd {
 
     /// Sends a frame ahead of the replies that have not left yet.
     func send(_ kind: Frame.Kind, _ payload: [UInt8] = []) { link?.multiplexer.send(kind, on: number, payload) }
+
+    /// An entry node that takes no invalidations loses the session, and then empties the cache of its client.
+    func send(_ keys: InvalidatedKeys) {
+        guard link?.multiplexer.isBackedUp == true, let session else { return send(.invalidate, keys.encoded) }
+        end(.lost(reason: "its invalidations were not taken"))
+        host.close(session)
+    }
 
     /// Lets the entry node publish a message, before it gets the reply. All messages of a client then begin on one
     /// node, and so keep their order. Returns false if the entry node cannot.
@@ -115,4 +125,46 @@ package final class RemoteSession: StreamEnd {
     func resume() { isDropping = false }
 
     func linkHasRoom() { session.map(host.remoteIsWritable) }
+
+    // MARK: Feeds
+
+    func apply(_ change: SubscriptionChange) {
+        guard let session, let executor else { return }
+        // The confirmation takes the way of the messages, and so comes after those that were published before.
+        let (frame, id) = (PushedFrame(encoded: Array(":\(change.serial)\r\n".utf8)), session.id)
+        executor.core.post(
+            .performWithoutKeys { if let session = $0.host.session(id) { $0.host.push(frame, to: session) } },
+            to: session.worker
+        )
+        for (topic, count) in change.counts { executor.broker.subscribe(session, to: topic, weight: count) }
+    }
+
+    func apply(_ new: RemoteTracking) {
+        guard let session, let tracker = executor?.tracker else { return }
+        let tracking: Tracking? =
+            switch new {
+            case .off: nil
+            // No CLIENT CACHING arrives here, so OPTIN remembers nothing.
+            case .reads(let remembers, let skips):
+                Tracking([remembers ? [] : .optIn, skips ? .noLoop : []], target: nil, prefixes: [])
+            case .prefixes(let prefixes, let skips):
+                Tracking([.broadcast, skips ? .noLoop : []], target: nil, prefixes: prefixes)
+            case .redirects(let id):
+                Tracking(
+                    .optIn,
+                    target: SessionAddress(worker: host.worker(ofTrackingTarget: id) ?? session.worker, id: id),
+                    prefixes: []
+                )
+            }
+        if let present = session.tracking, tracking?.prefixes.starts(with: present.prefixes) == false {
+            tracker.setTracking(nil, for: session)
+        }
+        tracker.setTracking(tracking, for: session)
+        if new.needsConfirmation { send(.track) }
+    }
+
+    /// Does nothing unless the session `redirects`.
+    func invalidateTarget(_ keys: InvalidatedKeys) {
+        if let session, session.tracking?.target != nil { executor?.tracker.push(invalidated: keys.keys, for: session) }
+    }
 }

@@ -14,8 +14,8 @@ final class EntryRouter: SessionRouter {
 
     @safe private unowned(unsafe) let session: Session
     private let shard: ShardAccess
-    /// The client's `commandCount` when the other members were sent the change of subscriptions that runs next.
-    private var mirroredAt: Int64 = -1
+    /// It owns the router.
+    @safe unowned(unsafe) var client: Forwarder?
 
     init(_ session: Session, _ shard: ShardAccess) {
         self.session = session
@@ -28,12 +28,12 @@ final class EntryRouter: SessionRouter {
         func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
             // It can also send a transaction again whose script has met a refusal.
             let mayBeRefused = command.flags.contains(.runsScript) && shard.refusalOfWrites(for: session) != nil
-            return !shard.hasWriteQuorum && !mayBeRefused && shard.servesKeys(of: command, arguments)
+            return !shard.hasWriteQuorum && !session.cachesKeys && !mayBeRefused
+                && shard.servesKeys(of: command, arguments)
                 && !shard.expectsOtherShards(command, arguments, under: shard.slotMap)
         }
         switch command.routing {
-        case .local: return true
-        case .subscription: return isAboutToSubscribe
+        case .local, .subscription: return true
         case .watch: return session.transaction != nil  // It gets an error.
         case .transaction:
             guard let transaction = session.transaction else { return true }
@@ -61,7 +61,18 @@ final class EntryRouter: SessionRouter {
     func noteRemoteWatch() { watchesElsewhere = true }
     func watchesDidEnd() { watchesElsewhere = false }
 
-    /// Whether the other members were sent the change of subscriptions that the next command makes.
-    var isAboutToSubscribe: Bool { mirroredAt == session.commandCount }
-    func noteMirrored() { mirroredAt = session.commandCount }
+    func subscriptionDidChange(_ topic: Topic, isOn: Bool) {
+        client?.needFeeds().subscriptionDidChange(topic, isOn: isOn)
+    }
+
+    func track(_ event: TrackingEvent) {
+        guard let client else { return }
+        switch event {
+        case .optionsChanged: client.needFeeds().trackingDidChange()
+        // This node is emptied. A client that has remote sessions hears of a flush from them.
+        case .invalidated where client.feeds?.tracking?.hasSources == false: client.feeds?.tracking?.add(.all)
+        case .invalidated, .lostTarget: return
+        }
+        client.alert()
+    }
 }

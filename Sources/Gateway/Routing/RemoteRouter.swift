@@ -76,6 +76,14 @@ final class RemoteRouter: SessionRouter {
         remote?.send(.age, KeyAge(slot: slot, microseconds: ageMicroseconds).encoded)
     }
 
+    func track(_ event: TrackingEvent) {
+        switch event {
+        case .invalidated(let keys) where session.tracking?.target == nil: remote?.send(InvalidatedKeys(keys: keys))
+        case .lostTarget: remote?.send(.lostTarget)
+        case .invalidated, .optionsChanged: break
+        }
+    }
+
     func sessionDidEnd() { participant.close() }
 
     // MARK: Ownership

@@ -46,6 +46,7 @@ final class StreamTransport: TransactionTransport {
         else {
             return LinkFailure(link.problem, isFinal: link.isRefused)
         }
+        if hasOwnStreams { client.feeds?.tracking?.add(.all) }
         streams.removeAll { $0.node == node }
         streams.append(stream)
         return nil

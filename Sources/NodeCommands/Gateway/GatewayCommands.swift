@@ -30,7 +30,6 @@ enum GatewayCommands {
             )
         case "client|import-source":
             return refusal(of: command, "ERR An import concerns one node. Use its ordinary port, and not the gateway")
-        case "client|tracking": return tracking(command)
         // The state of the entry node says nothing about the data.
         case "ping": return Command(variantOf: command, flags: command.flags.union([.loading, .stale]))
         case "role": return role(command)
@@ -52,15 +51,6 @@ enum GatewayCommands {
     private static func refusal(of command: Command, _ text: String) -> Command {
         let flags = command.flags.intersection([.admin, .noscript]).union([.loading, .stale])
         return Command(variantOf: command, flags: flags, routing: .local, scope: .nothing) { $0.reply.error(text) }
-    }
-
-    private static func tracking(_ original: Command) -> Command {
-        Command(variantOf: original) { call throws(CommandError) in
-            guard call.arguments[2].isWord("ON") else { return try original.runBody(call) }
-            throw .text(
-                "ERR The gateway has no client tracking, because a failover would lose invalidations. Use a cluster client for it"
-            )
-        }
     }
 
     private static func role(_ original: Command) -> Command {

@@ -185,6 +185,8 @@ extension SimulatedWorker: GatewayHost {
 
     func send(early reply: ReplyBuffer, to session: Session) { client(of: session)?.output.append(reply.unsent) }
 
+    func worker(ofTrackingTarget id: Int64) -> Int? { 0 }
+
     func closeForOutput(_ session: Session) { close(session) }
 
     func close(_ session: Session) {

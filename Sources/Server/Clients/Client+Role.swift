@@ -1,5 +1,6 @@
 // The role of the other end of a connection: an application, or another node.
 
+internal import ApusConfiguration
 internal import ApusEngine
 package import ApusGateway
 
@@ -23,7 +24,9 @@ extension Client {
     package var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
     package var slotImport: SlotImport? { if case .importSource(let slotImport) = role { slotImport } else { nil } }
     var forwarder: Forwarder? { if case .gateway(let forwarder) = role { forwarder } else { nil } }
-    var isRemote: Bool { isRouted && remote != nil }
+    /// The remote session without a user gets the messages for all subscribers of an entry node, so it may lag as far as a
+    /// replica.
+    var outputClass: ClientClass { !isSubscriber ? .normal : isRemote && user == nil ? .replica : .pubsub }
     package var remote: RemoteSession? { if case .remote(let remote) = role { remote } else { nil } }
 
     package var isReplica: Bool { if case .replica = role { true } else { false } }

@@ -73,6 +73,8 @@ extension Worker {
         gateway.continueWork()
         if agenda.hasReadyClients {
             continueReady()
+            // The invalidations and the lines of MONITOR leave together with the replies.
+            if executor.hasListeners { handleMessages() }
             gateway.continueWork()
         }
         let byteCount = gateway.queuedByteCount
@@ -166,6 +168,12 @@ extension Worker: GatewayHost {
     package func close(_ session: Session) { close(Client.of(session)) }
 
     package func admit(_ remote: RemoteSession, _ profile: ClientProfile) throws(SessionRefusal) -> Session {
+        if profile.onlyListens {
+            let client = remote.session.map(Client.of) ?? add(remote, profile)
+            (client.name, client.isNoEvict) = (profile.name, true)
+            client.obstacles.insert(.unauthenticated)
+            return client
+        }
         var name: String { node.log.userData(profile.user.text) }
         guard let user = node.user(named: profile.user) else {
             throw SessionRefusal(
@@ -213,6 +221,12 @@ extension Worker: GatewayHost {
     }
 
     package func remoteIsWritable(_ session: Session) { flush(Client.of(session)) }
+
+    package func worker(ofTrackingTarget id: Int64) -> Int? {
+        guard let worker = node.clientWorkers.withLock({ $0[id] }) else { return nil }
+        core.post(.performWithoutKeys { $0.worker.clients[id]?.isTrackingTarget = true }, to: worker)
+        return worker
+    }
 }
 
 extension Client {

@@ -30,7 +30,7 @@ extension Worker {
 
     /// Closes a client whose output exceeds the hard limit, because a single batch could fill the memory.
     private func applyHardLimit(to client: Client) {
-        let limit = configuration.clientOutputBufferLimits[client.isSubscriber ? .pubsub : .normal].hardBytes
+        let limit = configuration.clientOutputBufferLimits[client.outputClass].hardBytes
         guard limit > 0, client.pendingByteCount > limit, !client.isStalled else { return }
         flush(client)
         if !client.isClosed { checkOutputLimit(client) }

@@ -52,7 +52,7 @@ extension Worker {
 
     /// Sends the replies that other nodes have given to a client of the gateway. They have waited for their quorum there.
     func send(forwarded reply: ReplyBuffer, to client: Client) {
-        if !client.hasOutput, client.held == nil, !write(reply, of: client) { return close(client) }
+        if !client.hasOutput, !client.isOutputHeld, !write(reply, of: client) { return close(client) }
         guard !reply.isEmpty else { return }
         client.keep(allOf: reply)
         if client.held == nil { flush(client) }
@@ -192,7 +192,7 @@ extension Worker {
     /// Closes a client whose pending output exceeds `client-output-buffer-limit`. A client that has never logged in may
     /// only have the minimum, so that it cannot fill the memory with errors that it does not read.
     func checkOutputLimit(_ client: Client) {
-        let limit = configuration.clientOutputBufferLimits[client.isSubscriber ? .pubsub : .normal]
+        let limit = configuration.clientOutputBufferLimits[client.outputClass]
         let size = client.pendingByteCount
         guard size > ExecutionSettings.minimumOutputByteLimit else { return }
         var isOver = !client.hasHadAccess || limit.hardBytes > 0 && size > limit.hardBytes

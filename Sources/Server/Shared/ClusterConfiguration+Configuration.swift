@@ -26,7 +26,7 @@ extension ClusterConfiguration {
         announcement.availabilityZone = configuration.availabilityZone
         seeds = configuration.clusterSeeds
         isBusAuthenticated = configuration.isBusAuthenticated
-        capabilities = [.signedLinks, .tentativeCalls]
+        capabilities = [.signedLinks, .tentativeCalls, .clusterView]
         if configuration.databaseCounts.usable >= DatabaseCounts.ofGateway { capabilities.insert(.gatewayDatabases) }
         (autopilot.isOn, autopilot.nodeCount) = (configuration.autopilot.isOn, configuration.autopilot.nodeCount)
         autopilot.replicaCount = configuration.autopilot.replicaCount

@@ -59,6 +59,7 @@ extension Participant {
 
     func fill(_ transfer: KeyTransfer) -> KeyTransfer {
         var transfer = transfer
+        shard.track(transfer.key, for: session)
         transfer.content =
             shard.withEntry(transfer.key, isUse: transfer.need == .value) { entry, keyspace -> KeyContent? in
                 switch transfer.need {
