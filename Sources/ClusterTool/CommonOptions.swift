@@ -64,7 +64,12 @@ struct CommonOptions: ParsableArguments {
     /// - Parameters:
     ///   - fallback: the entry node if neither `--node` nor the environment names one.
     ///   - others: further nodes of the command line, whose URLs may have the password.
-    func cluster(at explicit: Endpoint? = nil, or fallback: Endpoint? = nil, and others: [Endpoint] = []) throws
+    func cluster(
+        at explicit: Endpoint? = nil,
+        or fallback: Endpoint? = nil,
+        and others: [Endpoint] = [],
+        onlyReads: Bool = false
+    ) throws
         -> RemoteCluster
     {
         let inherited = try environment("APUS_NODE").map { text in
@@ -86,9 +91,9 @@ struct CommonOptions: ParsableArguments {
         login.sni = sni
         login.verifiesHostname = verifyHostname
         let named = [explicit ?? node ?? inherited, fallback].compactMap { $0 }
-        return RemoteCluster(
-            entry: try named.first?.address ?? NodeAddress(host: "127.0.0.1", port: 6379),
-            try login.access(to: named + others, timeout: timeout)
+        let entry = try named.first?.address ?? NodeAddress(host: "127.0.0.1", port: 6379)
+        return try RemoteCluster(entry: entry, login.access(to: named + others, timeout: timeout)).behindGateway(
+            onlyReads: onlyReads
         )
     }
 }

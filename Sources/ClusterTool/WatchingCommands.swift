@@ -14,7 +14,7 @@ struct Status: ClusterCommand {
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        let status = ClusterStatus(try Examiner(options.cluster(at: address)).glance())
+        let status = ClusterStatus(try Examiner(options.cluster(at: address, onlyReads: true)).glance())
         terminal.show(lines: status.lines)
         try terminal.show(json: status)
         guard status.state == "ok" else { throw ExitCode(2) }
@@ -22,26 +22,50 @@ struct Status: ClusterCommand {
 }
 
 struct Top: ClusterCommand {
-    static let configuration = CommandConfiguration(abstract: "Shows the status again and again.")
+    static let configuration = CommandConfiguration(
+        abstract: "Shows the status and the busiest keys, commands and clients again and again."
+    )
+
+    /// In JSON, the fields of the status, and `activity`.
+    private struct Picture: Encodable {
+        private enum Key: CodingKey { case activity }
+
+        let status: ClusterStatus
+        let activity: Activity
+
+        func encode(to encoder: any Encoder) throws {
+            try status.encode(to: encoder)
+            var container = encoder.container(keyedBy: Key.self)
+            try container.encode(activity, forKey: .activity)
+        }
+    }
 
     @Argument(help: "Any node of the cluster, as with --node.") var address: Endpoint?
     @Option(help: .init("The time between two pictures.", valueName: "seconds")) var interval = 1.0
     @Option(help: .init("End after this many pictures.", valueName: "n")) var count: Int?
+    @Option(help: .init("The length of each ranking.", valueName: "n")) var ranks = 5
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func validate() throws {
         guard (0.05...3600).contains(interval) else { throw ValidationError("--interval must be from 0.05 to 3600.") }
         guard count ?? 1 > 0 else { throw ValidationError("--count must be at least 1.") }
+        guard (0...32).contains(ranks) else { throw ValidationError("--ranks must be from 0 to 32.") }
     }
 
     func run(_ terminal: Terminal) throws {
-        let examiner = Examiner(try options.cluster(at: address))
+        let cluster = try options.cluster(at: address, onlyReads: true)
+        let (examiner, window) = (Examiner(cluster), min(interval, 5))
+        var reading: ActivityReading?
         for turn in 0..<(count ?? .max) {
-            if turn > 0 { usleep(UInt32(interval * 1e6)) }
+            if turn > 0 { usleep(UInt32((interval - window) * 1e6)) }
             do {
+                let former = ranks == 0 ? nil : try (interval > window ? nil : reading) ?? ActivityReading(cluster)
+                if turn > 0 || former != nil { usleep(UInt32((turn > 0 ? window : min(max(window, 0.2), 1)) * 1e6)) }
+                reading = ranks == 0 ? nil : try ActivityReading(cluster)
+                let activity = former.flatMap { reading?.activity(since: $0, limit: ranks) } ?? Activity()
                 let status = ClusterStatus(try examiner.glance())
-                terminal.show(screen: status.lines)
-                try terminal.show(json: status)
+                terminal.show(screen: status.lines + activity.lines)
+                try terminal.show(json: Picture(status: status, activity: activity))
             } catch let error as AdminError where turn > 0 {
                 terminal.show(screen: [error.description])
             }
@@ -66,7 +90,7 @@ struct Check: ClusterCommand {
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
     func run(_ terminal: Terminal) throws {
-        let cluster = try options.cluster(at: address)
+        let cluster = try options.cluster(at: address, onlyReads: !fix)
         let change = fix ? try cluster.repairing() : nil
         if let change, !change.plan.isEmpty, try consent.ask(plan: change.plan, terminal) { try change.run(terminal) }
         let findings = try Examiner(cluster).check()
@@ -115,5 +139,26 @@ extension ClusterStatus.Node {
         ]
             + figures.map { health == "down" ? "" : $0 }
             + [ranges.prefix(3).joined(separator: " ") + (ranges.count > 3 ? " …" : "")]
+    }
+}
+
+extension Activity {
+    fileprivate var lines: [String] {
+        func shown(_ name: String) -> String { String(String(reflecting: name).dropFirst().dropLast().prefix(80)) }
+        let tables = [
+            [["KEY", "OPS/S", "DB", "NODE"]]
+                + keys.map { [shown($0.name), "\($0.perSecond)", "\($0.database)", $0.node] },
+            [["COMMAND", "OPS/S", "µS/CALL"]]
+                + commands.map { [$0.name, "\($0.perSecond)", "\($0.microsecondsPerCall)"] },
+            [["CLIENT", "OPS/S", "ID", "NAME", "USER", "LAST", "NODE"]]
+                + clients.map {
+                    [
+                        $0.address, "\($0.perSecond)", "\($0.id)", shown($0.name), shown($0.user), $0.lastCommand,
+                        $0.node,
+                    ]
+                },
+        ]
+        return tables.filter { $0.count > 1 }.flatMap { [""] + Figures.table($0, numbers: 1...2) }
+            + gaps.prefix(1).flatMap { ["", "The rankings are incomplete. \($0)"] }
     }
 }

@@ -6,9 +6,12 @@ public struct GatewaySettings: Equatable, Sendable {
         case perKey = "per-key"
     }
 
+    public enum View: String, Choice { case cluster, node }
+
     public var port = 0
     public var timeoutMilliseconds = 30_000
     public var consistency = Consistency.strict
+    public var view = View.cluster
     public var copyByteLimit = 16 << 20
 
     public init() {}
@@ -25,6 +28,10 @@ extension Directive {
         Directive("gateway-consistency", \.gateway.consistency, .choice)
             .meaning(
                 "Whether the gateway keeps the order of all commands, or splits MGET, MSET and DEL as proxies do."
+            ),
+        Directive("gateway-view", \.gateway.view, .choice)
+            .meaning(
+                "Whether INFO, CLIENT, SLOWLOG, MONITOR and similar commands on the gateway cover all nodes, or this one."
             ),
         Directive("gateway-copy-limit", \.gateway.copyByteLimit, .memory(0...Int(Int32.max)))
             .meaning("The memory of the values that one command or transaction may copy between shards."),

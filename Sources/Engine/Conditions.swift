@@ -28,6 +28,9 @@ public struct Pause: Equatable, Sendable {
 public enum PauseReason: Hashable, Sendable {
     /// CLIENT PAUSE.
     case client
+    /// CLIENT PAUSE on the gateway of any node. It stops requests, but no transaction across shards that has begun, and no
+    /// replication.
+    case gateway
     /// An administrator wants a replica to become the primary.
     case failover
     case shutdown
@@ -44,13 +47,15 @@ public struct Conditions: Sendable {
     public var slotMap: SlotMap?
     public var pauses: [PauseReason: Pause] = [:]
     /// The clients that have sent MONITOR.
-    public var monitors: [SessionAddress] = []
+    public var monitors: [(address: SessionAddress, view: StatisticsView)] = []
     /// Whether clients want to be told about changes of keys with certain prefixes (`Broadcasts`).
     var isBroadcasting = false
     /// Set while changes note their time for `KeyAges`. Each such period has another number.
     var agePeriod: Int?
     /// Whether the costs of commands are added to their keys (`KeyProfiler`).
     var isProfilingKeys = false
+    /// Whether the `KeySampler` counts accesses.
+    var isSamplingKeys = false
     /// The number of keys in transit (`KeysInTransit`).
     public var keysInTransit = 0
     /// The number of `KeyGuard`s that commands must ask.

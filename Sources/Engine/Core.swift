@@ -48,6 +48,7 @@ public final class Core: @unchecked Sendable {
     public let denials = Mutex(DenialLog())
     public let hotKeys = HotKeys()
     package let keyAges = KeyAges()
+    public let keySampler = KeySampler()
     public let keyProfiler = KeyProfiler()
     public let keySizes = KeySizeBoard()
     public let channels: ChannelRegistry

@@ -35,7 +35,9 @@ extension Forwarder {
     /// - Parameter isAdmitted: whether the executor has admitted the first request, and has found that it cannot run it.
     /// - Returns: the number of bytes that were taken; nil if the executor must run the first request.
     private func take(_ input: Bytes, isAdmitted: Bool) -> Int? {
-        guard isAdmitted || session.mayForwardDirectly else { return nil }
+        let shard = ShardAccess(gateway.executor)
+        shard.confirmConditions()
+        guard isAdmitted || session.mayForwardDirectly && !shard.isPausedByGateway else { return nil }
         expectsForwarding = false
         var parser = RequestReader(input, for: session, gateway)
         guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
@@ -44,14 +46,20 @@ extension Forwarder {
         guard isAdmitted || !router.mayRunHere(first.command, first.arguments) else { return nil }
         let isUndone = router.takeUndone()
         watches.releaseIfEnded(by: router)
-        if let refusal = Gateway.refusal(under: topology.map) {
+        let refusal = Gateway.refusal(under: topology.map)
+        let isAcrossShards = gateway.isAcrossShards(first.command, first.arguments)
+        // The executor has counted a command that it has undone.
+        if !isUndone, refusal != nil || isAcrossShards || !first.command.fitsBatch {
+            counted = ForwardedCommand(first, of: session, shard)
+        }
+        if let refusal {
             if first.command.runsTransaction { executor.endTransaction(session) }
             return begin(FixedReply(error: refusal), for: first)
         }
         if isUndone, first.command.runsTransaction {
             return begin(TransactionJob.make(self, isUndone: true), for: first)
         }
-        if isUndone || gateway.isAcrossShards(first.command, first.arguments) {
+        if isUndone || isAcrossShards {
             expectsForwarding = true
             if first.command.traits.contains(.movesElements) { return begin(BlockingJob(first, self), for: first) }
             return begin(CrossShardJob(first.command, OwnedArguments(copying: first.arguments), self), for: first)
@@ -66,7 +74,8 @@ extension Forwarder {
                 executor.rememberScript(request.arguments[1])
             }
             batch.plan.add(request, gateway)
-            guard request.end < input.count, session.mayForwardDirectly,
+            if shard.isMonitored { shard.show(forwarded: request.command, request.arguments, of: session) }
+            guard request.end < input.count, session.mayForwardDirectly, !shard.isPausedByGateway,
                 batchLimit.allowsMore(after: batch.plan.commandCount, byteCount: request.end),
                 let next = parser.next(), next.command.fitsBatch, mayForward(next),
                 !gateway.isAcrossShards(next.command, next.arguments)
@@ -75,6 +84,7 @@ extension Forwarder {
         }
         session.lastCommand = request.command
         expectsForwarding = true
+        if batch.plan.commandCount == 1, batch.plan.parts.count > 1 { splitCommandNumber = session.commandNumber }
         begin(batch, commandCount: batch.plan.commandCount, byteCount: request.end)
         return request.end
     }
@@ -103,6 +113,9 @@ extension Forwarder {
     private func begin(_ job: any GatewayJob, for request: ParsedRequest) -> Int {
         session.lastCommand = request.command
         let traits = request.command.traits
+        if !request.command.runsTransaction, !request.command.flags.contains(.runsScript) {
+            splitCommandNumber = session.commandNumber
+        }
         let removesIndexes = traits.contains(.empties) && (traits.contains(.usesAllDatabases) || session.database == 0)
         begin(removesIndexes ? FlushJob(job) : job, commandCount: 1, byteCount: request.end)
         return request.end
@@ -154,6 +167,10 @@ private struct RequestReader {
         }
         return ParsedRequest(command: command, arguments: arguments, bytes: input[offset..<end], end: end)
     }
+}
+
+extension Session {
+    var commandNumber: UInt32 { UInt32(truncatingIfNeeded: commandCount) }
 }
 
 extension Command {

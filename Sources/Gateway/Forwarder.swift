@@ -59,6 +59,10 @@ package final class Forwarder {
     var hasPublished = false
     /// The nodes that have got writes since the last WAIT.
     var writtenNodes: [NodeID] = []
+    /// The command of the job, unless that is a `Batch`.
+    var counted: ForwardedCommand?
+    /// See `RemoteOptions.commandNumber`.
+    var splitCommandNumber: UInt32?
     /// Whether the job waits for keys or replicas.
     package private(set) var isBlocked = false
 
@@ -155,6 +159,7 @@ package final class Forwarder {
             gateway.counters.delayMicroseconds +=
                 start.commandCount * Int(gateway.executor.host.monotonicNanoseconds - start.nanoseconds) / 1000
         }
+        counted.take()?.count(reply.unsent, of: session, ShardAccess(gateway.executor))
         endJob()
         feeds?.willReply()
         if session.cachesKeys { gateway.executor.tracker.endCaching(session) }
@@ -164,6 +169,7 @@ package final class Forwarder {
 
     private func endJob() {
         job.take()?.end(self)
+        splitCommandNumber = nil
         cancelTimer()
         gateway.heldByteCount -= requestByteCount + replyByteCount
         assert(gateway.heldByteCount >= 0)

@@ -17,6 +17,7 @@ package final class Gateway {
 
     @safe unowned(unsafe) let host: any GatewayHost
     let executor: Executor
+    let transactions: TransactionTable
     package var counters = GatewayCounters()
     package var settings = GatewaySettings() {
         didSet {
@@ -57,6 +58,7 @@ package final class Gateway {
         self.seed = seed
         coordination = CoordinatorContext(origin: seed)
         self.executor = executor
+        transactions = executor.core.transactions
         self.host = host
         // Until the cluster's thread has published a map, no slot has an owner.
         topology = Topology(executor.core.conditions.current.slotMap ?? SlotMap(importing: SlotSet()))
@@ -97,12 +99,36 @@ package final class Gateway {
         for client: Session,
         then completion: @escaping ([UInt8]) -> Void
     ) {
+        begin(for: client) { ScatterJob(audience, Request(words: words).encoded, $0, completion) }
+    }
+
+    /// Whether all members can answer `gather`, and track keys.
+    package var canGather: Bool { !topology.hasOlderMember && Self.refusal(under: topology.map) == nil }
+
+    /// Whether commands about the server cover all members.
+    package var showsCluster: Bool { settings.view == .cluster && canGather }
+
+    /// Runs a command about the node on members, in the name of a client.
+    package func gather(
+        _ scope: GatherScope,
+        _ words: [[UInt8]],
+        for client: Session,
+        patienceMilliseconds: Int64,
+        then completion: @escaping (MemberReplies) -> Void
+    ) {
+        begin(for: client) {
+            GatherJob(scope, Request(words: words).encoded, until: now + patienceMilliseconds, $0, self, completion)
+        }
+    }
+
+    /// Begins a job beside the command of a client.
+    private func begin(for client: Session, _ makeJob: (Session) -> any GatewayJob) {
         lastScatterID -= 1
         let session = Session(id: lastScatterID, worker: executor.index, now: now)
         let forwarder = Forwarder(session, self, as: host.profile(of: client))
         forwarders[session.id] = forwarder
-        let job = ScatterJob(audience, Request(words: words).encoded, session, completion)
-        forwarder.begin(job, commandCount: 0, byteCount: 0)
+        forwarder.splitCommandNumber = client.commandNumber
+        forwarder.begin(makeJob(session), commandCount: 0, byteCount: 0)
     }
 
     // MARK: Subscriptions

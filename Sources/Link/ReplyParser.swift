@@ -102,3 +102,14 @@ extension Bytes {
     /// The offset of the first line feed.
     var lineEnd: Int? { (0..<count).first { self[$0] == UInt8(ascii: "\n") } }
 }
+
+extension Reply {
+    /// Returns nil unless the bytes begin with a whole reply.
+    package init?(parsing bytes: Bytes) {
+        let input = InputBuffer()
+        input.append(bytes)
+        var parser = ReplyParser()
+        guard let reply = try? parser.next(from: input) else { return nil }
+        self = reply
+    }
+}

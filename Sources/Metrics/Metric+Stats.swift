@@ -13,7 +13,7 @@ extension Metric {
             .exported(as: "redis_connections_received_total")
         counter("total_commands_processed", "Commands that have run.") { $0.statistics.total }
             .exported(as: "redis_commands_processed_total")
-        gauge("instantaneous_ops_per_sec", "Recent commands per second.") { Int($0.sum(\.rates.commands.perSecond)) }
+        gauge("instantaneous_ops_per_sec", "Recent commands per second.") { Int($0.sum(\.commandRate.perSecond)) }
         counter("total_net_input_bytes", in: .bytes, "Received from clients.") { $0.sum(\.counters.receivedBytes) }
             .exported(as: "redis_net_input_bytes_total")
         counter("total_net_output_bytes", in: .bytes, "Sent to clients.") { $0.sum(\.counters.sentBytes) }

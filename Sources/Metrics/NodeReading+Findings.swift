@@ -25,7 +25,7 @@ extension NodeReading {
             (.tooFewReplicas, refusal == .tooFewReplicas),
             (.loading, link == nil && conditions.isLoading),
             (.slowScript, conditions.hasSlowScript),
-            (.paused, isPaused(for: .client) || isPaused(for: .shutdown)),
+            (.paused, (isPaused(for: .client) || isPaused(for: .gateway)) || isPaused(for: .shutdown)),
             (.tooManyClients, node.connectedClientCount >= configuration.maxClients),
             (.staleReplica, conditions.isStale),
             (.divergedReplica, link?.hasDiverged == true),

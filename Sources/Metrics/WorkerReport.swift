@@ -1,7 +1,7 @@
 // The statistics that each worker contributes to the metrics.
 
 internal import ApusCommands
-internal import ApusEngine
+package import ApusEngine
 internal import ApusGateway
 internal import ApusProtocol
 package import ApusServer
@@ -26,15 +26,19 @@ package final class WorkerReport: Sendable {
     let processorTime: ProcessorTime?
     let counters: ConnectionCounters
     let rates: Rates
+    let commandRate: Rate
     let gateway: GatewayFigures
     let defragmentationEffort: Int
     let currentDefragmentation: Int64
     let totalDefragmentation: Int64
 
-    package init(_ worker: Worker, _ needs: MetricSection.Needs) {
+    package init(_ worker: Worker, _ needs: MetricSection.Needs, in view: StatisticsView = .node) {
         let (executor, clock) = (worker.executor, Clock.monotonicNanoseconds())
         worker.updateCensus()
-        clients = worker.census.counts
+        var clients = worker.census.counts
+        // In the view of the cluster, the link to the primary is no client.
+        if view == .share, worker.primaryFeed.client != nil { clients.ordinary -= 1 }
+        self.clients = clients
         (largestInput, largestOutput) = (worker.census.largestInput, worker.census.largestOutput)
         (trackerCount, deadlineCount) = (executor.tracker.clientCount, executor.deadlineCount)
         (localKeyCount, unfinishedExpiryCount) = (
@@ -46,10 +50,11 @@ package final class WorkerReport: Sendable {
         luaBytes = executor.luaBytes
         let detail: CommandStatistics.Detail =
             needs.contains(.histograms) ? .durations : needs.contains(.commands) ? .counts : .none
-        statistics = needs.contains(.statistics) ? executor.statistics.snapshot(ofEachCommand: detail) : nil
+        statistics = needs.contains(.statistics) ? executor.statistics.snapshot(ofEachCommand: detail, in: view) : nil
         maintenanceSlices = needs.contains(.statistics) ? executor.maintainer.maintenanceSlices : nil
         counters = worker.counters
         rates = worker.rates
+        commandRate = view == .node ? rates.commands : rates.sharedCommands
         gateway = worker.gatewayFigures
         defragmentationEffort = worker.housekeeping.defragmenter.effortShown(at: clock)
         currentDefragmentation = worker.housekeeping.defragmenter.currentNanoseconds(at: clock)

@@ -139,6 +139,7 @@ enum ConfigCommands {
         call.executor.core.memory.resetStatistics()
         call.executor.core.denials.withLock { $0.counts = [:] }
         call.node.replication.resetStatistics()
+        call.node.memberCounters.reset()
         call.askWorkers {
             $0.resetStatistics()
         } _: { _, reply in

@@ -215,55 +215,7 @@ enum ServerCommands {
         tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
         scope: .everything
     ) { call throws(CommandError) in
-        let (memory, scripts) = (MemoryReport(call.executor), call.node.core.scripts.totals)
-        let keys = call.keyspaces.reduce(0) { $0 + $1.totalCount }
-        let numbers: [(String, Int)] = [
-            ("peak.allocated", memory.peak), ("total.allocated", memory.used),
-            ("startup.allocated", memory.startup), ("replication.backlog", memory.backlog),
-            ("clients.slaves", memory.slowReplicas),
-            ("clients.normal", memory.clients), ("cluster.links", memory.busLinks),
-            ("aof.buffer", memory.unwrittenChanges), ("lua.caches", scripts.scriptByteCount),
-            ("functions.caches", scripts.libraryByteCount),
-            ("overhead.total", memory.overhead), ("keys.count", keys),
-            ("keys.bytes-per-key", memory.dataset / max(1, keys)), ("dataset.bytes", memory.dataset),
-            ("allocator.allocated", memory.allocated), ("allocator.active", memory.active),
-            ("allocator.resident", memory.allocatorResident),
-            ("allocator-fragmentation.bytes", memory.active - memory.allocated),
-            ("allocator-rss.bytes", memory.allocatorResident - memory.active),
-            ("rss-overhead.bytes", memory.resident - memory.allocatorResident),
-            ("fragmentation.bytes", memory.resident - memory.used),
-        ]
-        let ratios: [(String, Double)] = [
-            ("dataset.percentage", Double(memory.dataset) * 100 / Double(max(1, memory.used - memory.startup))),
-            ("peak.percentage", Double(memory.used) * 100 / Double(max(1, memory.peak))),
-            ("allocator-fragmentation.ratio", Double(memory.active) / Double(max(1, memory.allocated))),
-            ("allocator-rss.ratio", Double(memory.allocatorResident) / Double(max(1, memory.active))),
-            ("rss-overhead.ratio", Double(memory.resident) / Double(max(1, memory.allocatorResident))),
-            ("fragmentation", Double(memory.resident) / Double(max(1, memory.used))),
-        ]
-        var tables: [Int: Int] = [:]
-        for keyspace in call.keyspaces {
-            for database in keyspace.usedDatabases where keyspace.count(in: database) > 0 {
-                tables[database, default: 0] += keyspace.bucketByteCount(of: database)
-            }
-        }
-        call.reply.map(numbers.count + ratios.count + tables.count)
-        for (name, value) in numbers {
-            call.reply.bulk(name)
-            call.reply.integer(value)
-        }
-        for (name, value) in ratios {
-            call.reply.bulk(name)
-            call.reply.double(value)
-        }
-        for (database, byteCount) in tables.sorted(by: <) {
-            call.reply.bulk("db.\(database)")
-            call.reply.map(2)
-            call.reply.bulk("overhead.hashtable.main")
-            call.reply.integer(byteCount)
-            call.reply.bulk("overhead.hashtable.expires")
-            call.reply.integer(0)  // An entry contains its expiry.
-        }
+        MemoryStatistics(call).write(to: call.reply)
     }
 }
 

@@ -19,6 +19,7 @@ public enum ErrorKind: String, CaseIterable, Sendable {
     case noPermission = "NOPERM"
     case protectedMode = "DENIED"
     case wrongNode = "WRONGNODE"
+    case silentNode = "NODEDOWN"
     // Redis has no code of their own for these.
     case roleChange = "UNBLOCKED force unblock"
     case tooManyClients = "ERR max number"
@@ -32,6 +33,14 @@ public enum ErrorKind: String, CaseIterable, Sendable {
     case unknownIndex = "Unknown"
     case alias = "Alias"
     case fieldExists = "Duplicate field"
+
+    /// Whether the state of a server or the rights of a user have kept a command from running.
+    public var isRefusal: Bool {
+        [
+            .clusterDown, .loading, .readOnly, .staleReplica, .tooFewReplicas, .outOfMemory, .failingDisk, .slowScript,
+            .noPermission,
+        ].contains(self)
+    }
 
     /// Returns nil for any other text.
     ///

@@ -21,8 +21,18 @@ struct MetricReference {
         let tables = sections.map { section in
             let others = section.needsName ? "" : ", or with `all`"
             let note = section.isDefault ? "" : "INFO shows this section only by its name\(others).\n\n"
-            let table = Markdown.table(["field", "series", "kind", "unit", "meaning"], section.metrics.map(Self.row))
-            return "## \(section.title)\n\n" + note + table
+            var (columns, rows, merging) = (
+                ["field", "series", "kind", "unit", "meaning"], section.metrics.map(Self.row), ""
+            )
+            if let members = section.members {
+                columns.append("on the gateway")
+                rows = zip(rows, section.metrics).map {
+                    $0 + [$1.field == nil ? "" : FieldMerge(of: $1, in: section).summary]
+                }
+                merging =
+                    "The [gateway](gateway.md#watch-the-whole-cluster) merges the values of \(members.rawValue). A total covers all nodes.\n\n"
+            }
+            return "## \(section.title)\n\n" + note + merging + Markdown.table(columns, rows)
         }
         return ([head] + tables).joined(separator: "\n\n") + "\n"
     }

@@ -20,7 +20,7 @@ from delays import Delays
 from documents import documents
 from durability import Durability
 from encryption import Encryption
-from gateway import gateway
+from gateway import gateway, gateway_links
 from gateway_scripts import gateway_scripts
 from growth import growth
 from idle_cluster import secret
@@ -73,6 +73,7 @@ PARTS = {
     "rebalance": lambda *setting: Rebalancing(*setting).rebalance(),
     "autopilot": autopilot,
     "gateway": gateway,
+    "gateway-links": gateway_links,
     "transactions": transactions,
     "gateway-scripts": gateway_scripts,
     "jobs": job_rates,

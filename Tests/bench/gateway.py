@@ -6,9 +6,13 @@ spread evenly over three shards. The speed of the machine drifts, so each ratio 
 
 import contextlib
 import json
+import random
+import selectors
+import socket
 import statistics
 import subprocess
 import tempfile
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -16,6 +20,7 @@ from pathlib import Path
 from typing import Any
 
 import load
+from gateways import fields
 from comparison import KEYS, Report, cpu_nanoseconds
 from nodes import ROOT, ClusterNode, Node, free_port, join, require
 from wire import Wire, wait_for
@@ -25,7 +30,7 @@ SHARD_COUNT = 3
 CLIENTS = 50
 #: The slot of this tag is 3300, which the first of three nodes owns.
 OWN_TAG = "{b}"
-#: The requests of a round, by the length of the pipeline. MGET has a quarter as many.
+#: The requests of a round, by the length of the pipeline. A command with ten keys has a quarter as many.
 REQUESTS = {1: 12_000, 32: 128_000}
 
 
@@ -67,10 +72,100 @@ class Entrance:
         entry = self.processes[0]
         if self.consistency and isinstance(entry, Node):
             assert entry.call("CONFIG", "SET", "gateway-consistency", self.consistency) == "OK"
-        requests = REQUESTS[pipeline] // (4 if arguments[0] == "MGET" else 1)
+        requests = REQUESTS[pipeline] // (4 if len(arguments) > 3 else 1)
         before = sum(map(cpu_nanoseconds, self.processes))
-        load.closed_loop(self.port, arguments, requests, CLIENTS, pipeline, KEYS)
+        if arguments[0] == "MIX":
+            requests = mixed_load(self.port, arguments[1], requests, pipeline)
+        else:
+            load.closed_loop(self.port, arguments, requests, CLIENTS, pipeline, KEYS)
         return float(sum(map(cpu_nanoseconds, self.processes)) - before) / 1000 / requests
+
+
+def mixed_load(port: int, pattern: str, requests: int, pipeline: int) -> int:
+    """Each client sends nine MGETs of ten keys for each SET. Returns the number of commands."""
+    chance = random.Random()
+
+    def key() -> bytes:
+        return pattern.replace("__rand_int__", f"{chance.randrange(KEYS):012}").encode()
+
+    def batch() -> tuple[bytes, int]:
+        writes = [chance.random() < 0.1 for _ in range(pipeline)]
+        words = [(b"SET", key(), b"xxx") if each else (b"MGET", *(key() for _ in range(10))) for each in writes]
+        return b"".join(load.encode(*each) for each in words), sum(5 if each else 95 for each in writes)
+
+    batches = [batch() for _ in range(requests // pipeline)]
+    count, missing = len(batches) * pipeline, {}
+    with contextlib.ExitStack() as ending, selectors.DefaultSelector() as selector:
+
+        def send(connection: socket.socket) -> None:
+            data, missing[connection] = batches.pop() if batches else (b"", 0)
+            connection.sendall(data)
+
+        for _ in range(CLIENTS):
+            connection = ending.enter_context(socket.create_connection(("127.0.0.1", port)))
+            selector.register(connection, selectors.EVENT_READ, connection)
+            send(connection)
+        while any(missing.values()):
+            events = selector.select(30)
+            assert events, "a reply is missing"
+            for event, _ in events:
+                missing[event.data] -= len(event.data.recv(1 << 16))
+                if not missing[event.data]:
+                    send(event.data)
+    return count
+
+
+def start_cluster(folder: Path, count: int, ending: contextlib.ExitStack) -> tuple[list[Any], list[int]]:
+    """Returns the primaries, and the ports of their gateways."""
+    ports = [free_port() for _ in range(count)]
+    options = ["--bind", "127.0.0.1", "--cluster-node-timeout", 15000, "--cluster-secret", "a secret to measure"]
+    nodes = [
+        ClusterNode("apus", Path(tempfile.mkdtemp(dir=folder)), *options, "--gateway-port", port, workers=1)
+        for port in ports
+    ]
+    for node in nodes:
+        ending.callback(node.kill)
+        node.start()
+    join(nodes)
+    return nodes, ports
+
+
+def gateway_links(folder: Path, _servers: Any, quick: bool) -> None:
+    """Shows the costs that must not grow with the number of links. Each node has one to each other."""
+    seconds, subscriber_count = 10 if quick else 30, 800
+
+    def row(count: int) -> list[str]:
+        with contextlib.ExitStack() as ending:
+            nodes, ports = start_cluster(folder, count, ending)
+
+            def idle() -> float:
+                time.sleep(12)
+                before = sum(map(cpu_nanoseconds, nodes))
+                time.sleep(seconds)
+                return float(sum(map(cpu_nanoseconds, nodes)) - before) / 1e6 / seconds / count
+
+            def memory() -> int:
+                time.sleep(2)
+                return sum(int(fields(node.call("INFO", "memory"))["allocator_allocated"]) for node in nodes)
+
+            def connect(port: int) -> Any:
+                return ending.enter_context(Wire(("127.0.0.1", port)))
+
+            without_links = idle()
+            for port in ports:
+                connect(port).call("DBSIZE")
+            with_links = idle()
+            # The last shard has this slot, so the GET takes one link, however many there are.
+            entrance = Entrance(ports[0], [nodes[0], nodes[-1]])
+            get = statistics.median(entrance.measure(["GET", "{a}key"], 1) for _ in range(9))
+            before = memory()
+            for _ in range(subscriber_count):
+                connect(ports[0]).call("SUBSCRIBE", "news")
+            each = (memory() - before) / subscriber_count
+            return [str(count), f"{without_links:.2f}", f"{with_links:.2f}", f"{get:.1f}", f"{each:.0f}"]
+
+    columns = ["shards", "idle node, ms/s", "with links", "forwarded GET, µs", "subscriber, bytes on all nodes"]
+    Report().table("The cost of links", columns, map(row, (SHARD_COUNT, 12)))
 
 
 def gateway(folder: Path, _servers: Any, quick: bool) -> None:
@@ -78,14 +173,11 @@ def gateway(folder: Path, _servers: Any, quick: bool) -> None:
         return Path(tempfile.mkdtemp(dir=folder))
 
     with contextlib.ExitStack() as ending:
-        ports = [free_port() for _ in range(SHARD_COUNT)]
-        options = ["--bind", "127.0.0.1", "--cluster-node-timeout", 15000, "--cluster-secret", "a secret to measure"]
-        nodes = [ClusterNode("apus", new_folder(), *options, "--gateway-port", port, workers=1) for port in ports]
+        nodes, ports = start_cluster(folder, SHARD_COUNT, ending)
         servers = [Node("redis8", new_folder(), "--bind", "127.0.0.1") for _ in range(SHARD_COUNT)]
-        for node in (*nodes, *servers):
+        for node in servers:
             ending.callback(node.kill)
             node.start()
-        join(nodes)
         proxy = Proxy(new_folder(), servers)
         ending.callback(proxy.kill)
         wait_for(proxy.answers, what="twemproxy answers")
@@ -107,6 +199,7 @@ def compare(title: str, entrances: dict[str, Entrance], tag: str, rounds: int) -
     """Prints the CPU time of each entrance, and its ratio to that of the first."""
     key = f"{tag}key:__rand_int__"
     commands = {"GET": ["GET", key], "SET": ["SET", key, "xxx"], "MGET 10": ["MGET", *[key] * 10]}
+    commands |= {"MGET 10, a tenth SET": ["MIX", *[key] * 10], "MSET 10": ["MSET", *[key, "xxx"] * 10]}
     base, *others = entrances
 
     def row(name: str, pipeline: int) -> list[str]:

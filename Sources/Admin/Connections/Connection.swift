@@ -1,6 +1,7 @@
 // A tool's connection to a node of Apus, Redis or Valkey: logs in, and turns failures into advice for the operator.
 // It speaks RESP2, which all versions know.
 
+internal import ApusCluster
 internal import ApusConfiguration
 package import ApusLink
 internal import ApusProtocol
@@ -43,6 +44,8 @@ package final class Connection: @unchecked Sendable {
     private let connection: BlockingLink
     private let replyByteLimit: Int
     private var database = 0
+    /// Set if the other end is a gateway, which passes each command on to this member.
+    var relayTarget: String?
     private var hasTimedOut = false
 
     private static let connectingMilliseconds = 5000
@@ -93,7 +96,15 @@ package final class Connection: @unchecked Sendable {
     /// Sends all requests without waiting, and returns one reply for each. Errors are returned as replies.
     package func pipeline(_ requests: [Request]) throws -> [Reply] {
         do {
-            let replies = try withLink { try $0.pipeline(requests, byteLimit: replyByteLimit) }
+            let replies = try withLink {
+                try $0.pipeline(relayTarget == nil ? requests : requests.map(relayed), byteLimit: replyByteLimit)
+            }
+            if let error = replies.first?.error, ErrorKind(error) == .silentNode {
+                throw AdminError(
+                    "\(error.drop { $0 != " " }.dropFirst()), says the gateway at \(address).",
+                    cause: .connection
+                )
+            }
             return zip(replies, requests).map { reply, request in
                 guard let error = reply.error, ErrorKind(error) == .protocolError, let limits = request.sizeLimits
                 else { return reply }
@@ -103,6 +114,29 @@ package final class Connection: @unchecked Sendable {
             guard !hasTimedOut, let limits = requests.lazy.compactMap(\.sizeLimits).first else { throw error }
             throw AdminError("\(error) \(limits)", cause: .connection)
         }
+    }
+
+    private func relayed(_ request: Request) -> Request {
+        guard let relayTarget, request.words.first?.text != "SELECT" else { return request }
+        return Request(words: (["CLUSTER", "RELAY", relayTarget] as Request).words + request.words)
+    }
+
+    /// Returns the line of the node whose gateway this is; nil for any other port.
+    func nodeOfGateway() throws -> NodeLine? {
+        // Only a gateway hides the cluster, and yet knows the second command.
+        let replies = try pipeline([["CLUSTER", "MYID"], ["CLUSTER", "TRANSACTIONS"]])
+        guard replies[0].error != nil, replies[0].errorKind == nil, replies[1].error != replies[0].error,
+            try info("server")["apus_version"] != ""
+        else { return nil }
+        let request: Request = ["CLUSTER", "RELAY", "MYSELF", "CLUSTER", "NODES"]
+        let reply = try pipeline([request])[0]
+        guard reply.error != replies[0].error || replies[1].error == nil else { return nil }
+        guard reply.error == nil || reply.errorKind != nil else {
+            throw AdminError(
+                "\(address) is the gateway of a node that is older than this tool. Name that node's `port`, from which the tool finds all shards."
+            )
+        }
+        return NodeLine.all(in: try checked(reply, of: request).text).first { $0.flags.contains(.myself) }
     }
 
     /// Throws if `reply` is an error.

@@ -35,7 +35,8 @@ struct ImportSource: Sendable {
 
     /// - Parameter entry: a server, a node of a cluster, or a Sentinel.
     init(_ entry: NodeAddress, _ access: Access, into target: Survey, skipsModuleData: Bool) throws {
-        remote = RemoteCluster(entry: entry, access)
+        remote = try RemoteCluster(entry: entry, access).behindGateway(onlyReads: false)
+        let entry = remote.entry
         let facts = try remote.connection(to: entry).info()
         sentinel = [facts["redis_mode"], facts["server_mode"]].contains("sentinel") ? entry : nil
         let address = sentinel == nil ? entry : try Self.primary(watchedBy: remote.connection(to: entry))

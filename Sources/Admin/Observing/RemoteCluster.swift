@@ -1,6 +1,6 @@
 // A cluster as a client sees it: connections to its nodes, and surveys of them.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusLink
 internal import Synchronization
 
@@ -14,11 +14,19 @@ package final class RemoteCluster: Sendable {
     /// The members of the last survey. They stand in for an entry node that has failed since.
     private let lastMembers = Mutex<[Survey.Node]>([])
 
-    package init(entry: NodeAddress, _ access: Access) { (self.entry, self.access) = (entry, access) }
+    /// Set if all connections lead to this gateway, which relays their commands to the `relayTargets`.
+    private let gateway: NodeAddress?
+    private let relayTargets: Mutex<[NodeAddress: NodeID]>
+
+    package init(entry: NodeAddress, _ access: Access, gateway: (address: NodeAddress, entry: NodeID)? = nil) {
+        (self.entry, self.access, self.gateway) = (entry, access, gateway?.address)
+        relayTargets = Mutex(gateway.map { [entry: $0.entry] } ?? [:])
+    }
 
     package func connection(to address: NodeAddress) throws -> Connection {
         if let open = connections.withLock({ $0[address] }), open.isOpen { return open }
-        let connection = try Connection(to: address, access)
+        let connection = try Connection(to: gateway ?? address, access)
+        connection.relayTarget = relayTargets.withLock { $0[address]?.description }
         connections.withLock { $0[address] = connection }
         return connection
     }
@@ -56,6 +64,11 @@ package final class RemoteCluster: Sendable {
         let requests: [Request] = [["CLUSTER", "NODES"], ["INFO"], ["CLUSTER", "INFO"]]
         let (connection, replies) = try exchange(requests, with: address)
         if InfoFields(replies[1])["cluster_enabled"] == "0" {
+            if let node = try connection.nodeOfGateway() {
+                throw AdminError(
+                    "\(address) is the gateway of a node. Name the node itself, which has the port \(node.address.port)."
+                )
+            }
             throw AdminError("\(address) does not run in cluster mode. Start it with `cluster-enabled yes`.")
         }
         for (reply, request) in zip(replies, requests) { _ = try connection.checked(reply, of: request) }
@@ -107,6 +120,9 @@ package final class RemoteCluster: Sendable {
         do {
             guard !line.address.host.isEmpty, line.address.port > 0, !line.flags.contains(.withoutAddress) else {
                 throw AdminError("The node \(line.id) has no address.", cause: .connection)
+            }
+            if gateway != nil, relayTargets.withLock({ $0.updateValue(line.id, forKey: line.address) }) != line.id {
+                connections.withLock { $0[line.address] = nil }
             }
             let node = try ask(line.address)
             guard node.id == line.id else {

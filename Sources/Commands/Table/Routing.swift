@@ -23,7 +23,7 @@ public enum Routing: Equatable, Sendable {
     case transaction
     /// On the entry node. The reply waits until all other members know the change of subscriptions.
     case subscription
-    /// On the entry node, with the section Keyspace of all shards.
+    /// On the entry node. With `gateway-view node`, the gateway adds the section Keyspace of all shards.
     case information
 
     public var isByKeys: Bool {

@@ -20,6 +20,13 @@ struct Admission {
             if let refusal = sessionRefusal(of: work.command, work.session) ?? denial(of: work) {
                 return .refuse(refusal)
             }
+            // This pause comes first, because it also holds the requests that would be forwarded.
+            if executor.obstacles.contains(.paused), work.session.replyMode != .forbidden,
+                executor.adopted.isPausedByGateway(work.flags, at: executor.now)
+            {
+                work.session.isPostponedToBlock = work.command.flags.contains(.blocking)
+                return .postpone(.pause)
+            }
             return executor.obstacles.contains(.besideScript) ? verdictBesideScripts(on: work, arguments) : .run
         case .scriptCall(_, let isReadOnly, let hasWritten):
             return scriptRefusal(of: work, isReadOnly: isReadOnly, hasWritten: hasWritten).map(Verdict.refuse) ?? .run

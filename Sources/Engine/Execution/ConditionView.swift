@@ -16,12 +16,13 @@ struct ConditionView {
     private(set) var publishedSlotMap: SlotMap?
     /// Whether this node is a primary of a cluster that owns no slot, and has none that is IMPORTING.
     private(set) var isWithoutSlots = false
-    private(set) var monitors: [SessionAddress] = []
+    private(set) var monitors: [(address: SessionAddress, view: StatisticsView)] = []
     /// Whether clients want to be told about changes of keys with certain prefixes.
     private(set) var isBroadcasting = false
     private(set) var agePeriod: Int?
     /// Whether the costs of the running commands are added to their keys.
     private(set) var isProfilingKeys = false
+    private(set) var isSamplingKeys = false
     private(set) var recorder: (any ChangeRecorder)?
     private(set) var snapshot: Snapshot?
     private(set) var slowScripts: [SlowScript] = []
@@ -31,6 +32,8 @@ struct ConditionView {
     /// Whether this node counts as a primary, but may still get changes from its former primary, or have a successor.
     private var isChangingRole = false
     private var pauses: [Pause] = []
+    /// It is not among `pauses`.
+    private var gatewayPause: Pause?
     /// Whether writes wait for a decision about the cluster (`Conditions.decisionCount`) or the end of a promotion.
     private var awaitsDecision = false
     private var writeRefusal: WriteRefusal?
@@ -52,10 +55,12 @@ struct ConditionView {
         (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
         agePeriod = conditions.agePeriod
         isProfilingKeys = conditions.isProfilingKeys && origin.isClient
+        isSamplingKeys = conditions.isSamplingKeys && origin.isClient
         (recorder, snapshot, slowScripts) = (conditions.recorder, conditions.snapshot, conditions.slowScripts)
         isWritableReplica = conditions.isReplica && !conditions.isReadOnly && origin.isClient
         // A paused replica also delays the commands of its primary.
-        pauses = Array((origin.isPrimary ? current : conditions).pauses.values)
+        pauses = (origin.isPrimary ? current : conditions).pauses.compactMap { $0 == .gateway ? nil : $1 }
+        gatewayPause = conditions.pauses[.gateway]
         awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted
         writeRefusal = conditions.writeRefusal
         primaryAddress = isClusterEnabled ? nil : conditions.primaryAddress
@@ -68,7 +73,7 @@ struct ConditionView {
         if conditions.isLoading { obstacles.insert(.loading) }
         if conditions.isStaging { obstacles.insert(.staging) }
         if snapshot != nil { obstacles.insert(.inSnapshot) }
-        if !pauses.isEmpty || awaitsDecision { obstacles.insert(.paused) }
+        if !pauses.isEmpty || gatewayPause != nil || awaitsDecision { obstacles.insert(.paused) }
         if !slowScripts.isEmpty { obstacles.insert(.besideScript) }
         if !monitors.isEmpty { obstacles.insert(.monitored) }
         if conditions.keysInTransit > 0 { obstacles.insert(.inTransit) }
@@ -97,6 +102,11 @@ struct ConditionView {
     // MARK: Pauses
 
     func isPaused(at now: Int64) -> Bool { pauses.contains { now < $0.end } }
+
+    func isPausedByGateway(_ flags: CommandFlags, at now: Int64) -> Bool {
+        guard let gatewayPause, now < gatewayPause.end else { return false }
+        return gatewayPause.mode == .all || !flags.isDisjoint(with: [.write, .mayReplicate])
+    }
 
     /// Returns why a command or transaction with these flags must wait; nil if it need not.
     func postponement(of flags: CommandFlags, at now: Int64) -> Postponement? {

@@ -13,7 +13,7 @@ extension Executor {
     public var isInSnapshot: Bool { adopted.obstacles.contains(.inSnapshot) }
     var snapshot: Snapshot? { adopted.snapshot }
     var recorder: (any ChangeRecorder)? { adopted.recorder }
-    var isPaused: Bool { adopted.isPaused(at: now) }
+    var isPaused: Bool { adopted.isPaused(at: now) || adopted.isPausedByGateway(.write, at: now) }
 
     /// Whether a command or transaction with these flags must wait for a pause or a decision.
     func isHeldBack(_ flags: CommandFlags) -> Bool { adopted.postponement(of: flags, at: now) != nil }

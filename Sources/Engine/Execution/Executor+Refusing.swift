@@ -36,7 +36,7 @@ extension Executor {
     /// Replies with an error instead of running the command. In a transaction, EXEC will also fail. If the command is
     /// EXEC itself, the transaction ends.
     func refuse(_ command: Command, _ session: Session, _ text: String) -> Interruption? {
-        meter.countRefusal(of: command.index)
+        meter.countRefusal(of: command.index, from: source(of: session))
         noteReplyWithoutData(to: command)
         if isReplaying, !command.runsTransaction { logger.noteFailedChange((name: command.name, reply: "-" + text)) }
         if session.replyMode == .forbidden {
@@ -74,7 +74,7 @@ extension Executor {
         // The look-up may have removed an expired key that clients wait for.
         if call.mustHandleWaits { serveReady() }
         if command.runsTransaction { endTransaction(session) } else { session.transaction?.isAborted = true }
-        meter.countRefusal(of: command.index)
+        meter.countRefusal(of: command.index, from: source(of: session))
         let mark = reply.mark
         reply.error(refusal)
         countError(since: mark)

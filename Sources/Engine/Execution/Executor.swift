@@ -150,7 +150,8 @@ public final class Executor {
             commandCount: core.table.indexCount,
             counter: core.ticks,
             settings: settings,
-            seed: UInt64(index)
+            seed: UInt64(index),
+            separatesSources: core.isClusterEnabled
         )
         call = Call(partitions: core.partitions, reply: reply, idle: core.table.all[0])
         call.connect(to: self)
@@ -238,6 +239,7 @@ public final class Executor {
     func updateMeasuring() {
         workerObstacles.setMeasured(
             workerObstacles.isBatchLarge || settings.hotKeyPercent > 0 || adopted.isProfilingKeys
+                || adopted.isSamplingKeys
         )
     }
 
@@ -386,7 +388,7 @@ public final class Executor {
 
     @inline(never)
     private func settleUntimed() {
-        let ticks = meter.countUntimedCalls()
+        let ticks = meter.countUntimedCalls(from: source(of: session))
         if ticks >= settings.slowTicks, let session {
             logger.noteSlow(call.command, call.arguments, ticks, session)
             readCounter()
@@ -417,7 +419,7 @@ public final class Executor {
             if attend(session, since: mark, ticks: elapsed), session.waitsForKeys { return .suspended }
         }
         session.commandCount &+= 1
-        meter.countCall(of: command.index, ticks: elapsed)
+        meter.countCall(of: command.index, from: source(of: session), ticks: elapsed)
         if reply.hasNewError || elapsed >= settings.slowTicks { noteOutcome(session, ticks: elapsed, since: mark) }
         if session.suspension != nil { return .suspended }
         if reply.mark &- mark > settings.largeReplyByteCount {
@@ -439,21 +441,28 @@ public final class Executor {
     }
 
     /// Counts an error reply of `command` written since `mark`. The call itself was counted already.
-    func countFailure(of command: Command, since mark: Int) {
+    ///
+    /// - Parameter waiter: the session of a command that ends outside of its run.
+    func countFailure(of command: Command, since mark: Int, for waiter: Session? = nil) {
         reply.hasNewError = false
         guard reply.firstByte(since: mark) == UInt8(ascii: "-") else { return }
         if isReplaying { logger.noteFailedChange((name: command.name, reply: reply.bytes(since: mark).text)) }
-        meter.countFailure(of: command.index)
-        countError(since: mark)
+        meter.countFailure(of: command.index, from: source(of: waiter ?? session))
+        countError(since: mark, for: waiter)
     }
 
-    func countError(since mark: Int) {
-        let line = reply.bytes(since: mark)
+    func countError(since mark: Int, for waiter: Session? = nil) {
+        let session = waiter ?? session
+        // The error of a script's call usually becomes the reply, which the entry node counts.
+        count(error: reply.bytes(since: mark), from: session?.isRemote == true ? .gateway : source(of: session))
+    }
+
+    func count(error line: Bytes, from source: CallSource) {
         // A buffer that has overflowed has lost the text.
         guard !line.isEmpty else { return }
         var end = 1
         while end < line.count, line[end] != UInt8(ascii: " "), line[end] != UInt8(ascii: "\r") { end += 1 }
-        meter.countError(line[1..<end].array)
+        meter.countError(line[1..<end].array, from: source)
     }
 }
 

@@ -87,13 +87,13 @@ extension Executor {
     /// Counts a command that has ended, and sends its reply if the client still waits.
     func deliver(_ result: ReplyBuffer, of work: some LongWork) {
         let (session, command, arguments) = (work.session, work.command, work.arguments)
-        meter.countCall(of: command.index, ticks: work.ticks)
+        meter.countCall(of: command.index, from: source(of: session), ticks: work.ticks)
         if work.ticks >= settings.slowTicks { logger.noteSlow(command, arguments, work.ticks, session) }
         guard work.isAwaited else { return }
 
         session.commandCount &+= 1
         reply.exchange(with: result)
-        countFailure(of: command, since: 0)
+        countFailure(of: command, since: 0, for: session)
         logger.noteReply(command, arguments, session, byteCount: reply.count)
         slotMeter.countForSlot(command, arguments, ticks: work.ticks, sentByteCount: reply.count)
         resume(session)

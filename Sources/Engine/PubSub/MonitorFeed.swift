@@ -10,16 +10,20 @@ struct MonitorFeed {
     /// Sends a command to all monitoring clients, unless its flags hide it. Secret arguments are replaced. The messages
     /// are posted while the partitions are still locked, so that commands on the same key are shown in the order in
     /// which they ran.
-    func feed(_ command: Command, _ arguments: Arguments, _ session: Session) {
+    func feed(_ command: Command, _ arguments: Arguments, _ session: Session, from source: CallSource? = nil) {
         // Redis shows EXEC after the commands of its transaction. This function is called after a command's body, which
         // gives the same order. Scripts are shown before they run (`ScriptCommands`).
         guard !command.flags.contains(.admin), !command.flags.contains(.skipMonitor) else {
             return
         }
-        show(command, arguments, session)
+        show(command, arguments, session, from: source)
     }
 
-    func show(_ command: Command, _ arguments: Arguments, _ session: Session) {
+    /// - Parameter source: nil for the running command.
+    func show(_ command: Command, _ arguments: Arguments, _ session: Session, from source: CallSource? = nil) {
+        let source = source ?? executor.source(of: session)
+        let monitors = executor.adopted.monitors.filter { $0.view.counted.contains(source) }
+        guard !monitors.isEmpty else { return }
         let microseconds = executor.host.unixMicroseconds
         let words = (0..<arguments.count).map { index in
             command.secrets.contains(index, of: arguments) ? "\"\(Secrets.placeholder)\"" : quoted(arguments[index])
@@ -28,7 +32,7 @@ struct MonitorFeed {
         let stamp = "\(microseconds / 1_000_000).\(fraction)"
         let origin = executor.isInScript ? "lua" : session.monitorAddress
         let line = Array("+\(stamp) [\(session.database) \(origin)] \(words)\r\n".utf8)
-        for monitor in executor.adopted.monitors {
+        for (monitor, _) in monitors {
             executor.post(.deliver(line, sessionID: monitor.id), to: monitor.worker)
         }
     }

@@ -140,7 +140,10 @@ final class ScriptRunner {
         if executor.frame.tentative?.isAbandoned == true {
             executor.reply.hasNewError = false
         } else if isCounted {
-            executor.meter.countFailure(of: command.index)
+            executor.meter.countFailure(
+                of: command.index,
+                from: executor.session?.isRemote == true ? .gateway : executor.source(of: nil)
+            )
             executor.reply.hasNewError = false
         }
         // Now record the changes, and serve the clients that wait for them.

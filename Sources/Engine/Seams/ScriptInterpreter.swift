@@ -96,7 +96,9 @@ package final class ScriptInterpreter {
                 database: statement.database
             )
             deadline = ticks(inMicroseconds: Self.sliceMicroseconds)
-            if executor.obstacles.contains(.monitored) { executor.monitors.show(statement.command, arguments, session) }
+            if executor.obstacles.contains(.monitored) {
+                executor.monitors.show(statement.command, arguments, session, from: .gateway)
+            }
             _ = programs.environment.run(code, name: script.name, arguments.from(3), keyCount: keyCount, to: reply)
         } catch {
             reply.error(error.text)

@@ -67,6 +67,8 @@ package protocol SessionRouter: AnyObject {
     func relays(_ message: Bytes, to channel: Bytes) -> Bool
     /// The running command has read a key that has changed lately. It needs `Obstacles.reportsAges`.
     func didRead(slot: Int, ageMicroseconds: UInt32)
+    /// - Parameter isQueued: whether the command runs within a transaction.
+    func role(of command: Command, isQueued: Bool) -> CommandLog.Role
     /// The session has begun or ended a subscription.
     func subscriptionDidChange(_ topic: Topic, isOn: Bool)
     /// Takes the place of a message to a tracking client.
@@ -87,6 +89,7 @@ extension SessionRouter {
     package func scriptNeedsOtherShards() {}
     package func didRead(slot: Int, ageMicroseconds: UInt32) {}
     package func subscriptionDidChange(_ topic: Topic, isOn: Bool) {}
+    package func role(of command: Command, isQueued: Bool) -> CommandLog.Role { .whole }
     package func watchesDidEnd() {}
     package func sessionDidEnd() {}
 }

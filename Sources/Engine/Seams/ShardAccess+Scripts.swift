@@ -69,8 +69,8 @@ extension ShardAccess {
         hasFailed: Bool
     ) {
         let ticks = executor.core.ticks.ticks(microseconds: max(0, microseconds))
-        executor.meter.countCall(of: command.index, ticks: ticks)
-        if hasFailed { executor.meter.countFailure(of: command.index) }
+        executor.meter.countCall(of: command.index, from: .gateway, ticks: ticks)
+        if hasFailed { executor.meter.countFailure(of: command.index, from: .gateway) }
         guard ticks >= executor.settings.slowTicks else { return }
         executor.logger.noteSlow(command, arguments, ticks, session)
     }

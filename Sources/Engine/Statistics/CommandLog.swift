@@ -21,14 +21,24 @@ public struct CommandLog {
         }
     }
 
+    /// The meaning of an entry in the log of a whole cluster.
+    public enum Role: Equatable, Sendable {
+        case whole
+        /// One shard's part of the command that has this number among those of its client.
+        case part(UInt32)
+        /// Another node or session has run the same command.
+        case copy
+    }
+
     public struct Entry: Sendable {
         public let number: Int64
-        public let unixSeconds: Int64
+        public let unixMicroseconds: Int64
         /// Microseconds for a slow command, otherwise bytes.
         public let amount: Int64
         public let arguments: [[UInt8]]
         public let address: String
         public let clientName: [UInt8]
+        public var role = Role.whole
     }
 
     /// Oldest first.

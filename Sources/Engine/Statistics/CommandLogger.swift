@@ -52,11 +52,15 @@ public final class CommandLogger {
         guard !command.flags.contains(.skipSlowlog) else { return }
         let entry = CommandLog.Entry(
             number: core.nextNumber(in: kind),
-            unixSeconds: executor.unixNow / 1000,
+            unixMicroseconds: executor.host.unixMicroseconds,
             amount: amount,
             arguments: CommandLog.trimmed(arguments, hiding: command.secrets, executor.settings),
             address: session.address,
-            clientName: session.name
+            clientName: session.name,
+            role: executor.isReplaying
+                ? .copy
+                : executor.isInScript
+                    ? .whole : session.router?.role(of: command, isQueued: executor.isInTransaction) ?? .whole
         )
         incidents.add(entry, to: kind, keeping: length)
     }

@@ -20,8 +20,8 @@ struct CommandMeter: ~Copyable {
     /// Chooses the accesses that HOTKEYS counts.
     private var sampler: SeededGenerator
 
-    init(commandCount: Int, counter: Ticks, settings: ExecutionSettings, seed: UInt64) {
-        statistics = CommandStatistics(commandCount: commandCount)
+    init(commandCount: Int, counter: Ticks, settings: ExecutionSettings, seed: UInt64, separatesSources: Bool = false) {
+        statistics = CommandStatistics(commandCount: commandCount, separatesSources: separatesSources)
         self.counter = counter
         sampler = SeededGenerator(seed: seed)
         adopt(settings)
@@ -52,11 +52,11 @@ struct CommandMeter: ~Copyable {
 
     /// Reads the counter, and counts the untimed calls. Returns the ticks of all of them together.
     @inline(__always)
-    mutating func countUntimedCalls() -> UInt64 {
+    mutating func countUntimedCalls(from source: CallSource = .client) -> UInt64 {
         let start = lastReading
         readCounter()
         let ticks = lastReading.since(start)
-        statistics.count(untimed.index, calls: untimed.count, ticks: ticks, isTracked: tracksLatency)
+        statistics.count(untimed.index, from: source, calls: untimed.count, ticks: ticks, isTracked: tracksLatency)
         untimed.removeAll()
         return ticks
     }
@@ -64,14 +64,20 @@ struct CommandMeter: ~Copyable {
     // MARK: Counting
 
     @inline(__always)
-    mutating func countCall(of index: Int, ticks: UInt64) {
-        statistics.count(index, ticks: ticks, isTracked: tracksLatency)
+    mutating func countCall(of index: Int, from source: CallSource = .client, ticks: UInt64) {
+        statistics.count(index, from: source, ticks: ticks, isTracked: tracksLatency && source != .forwarded)
     }
 
-    mutating func countRefusal(of index: Int) { statistics.countRefusal(index) }
+    mutating func countRefusal(of index: Int, from source: CallSource = .client) {
+        statistics.countRefusal(index, from: source)
+    }
     /// Counts the failure of a call that was counted already.
-    mutating func countFailure(of index: Int) { statistics.countFailure(index) }
-    mutating func countError(_ code: [UInt8]) { statistics.countError(code) }
+    mutating func countFailure(of index: Int, from source: CallSource = .client) {
+        statistics.countFailure(index, from: source)
+    }
+    mutating func countError(_ code: [UInt8], from source: CallSource = .client) {
+        statistics.countError(code, from: source)
+    }
 
     /// Starts counting by slot from zero, or stops and deletes the counts.
     mutating func setCountsBySlot(_ isOn: Bool) {

@@ -12,6 +12,12 @@ public struct CommandStatistics: ~Copyable {
         /// In ticks of the processor's counter.
         public var ticks: UInt64 = 0
         public var failed: Int64 = 0
+
+        fileprivate mutating func addCalls(of other: Counts) {
+            calls &+= other.calls
+            refused &+= other.refused
+            failed &+= other.failed
+        }
     }
 
     /// The calls of one command.
@@ -23,10 +29,8 @@ public struct CommandStatistics: ~Copyable {
         public fileprivate(set) var durations: LatencyDistribution?
 
         fileprivate mutating func add(_ other: Usage) {
-            counts.calls += other.counts.calls
+            counts.addCalls(of: other.counts)
             counts.ticks += other.counts.ticks
-            counts.refused += other.counts.refused
-            counts.failed += other.counts.failed
             durations = LatencyDistribution(sumOf: [durations, other.durations].compactMap { $0 })
         }
     }
@@ -66,58 +70,85 @@ public struct CommandStatistics: ~Copyable {
 
     private let counts: UnsafeMutablePointer<Counts>
     private let commandCount: Int
+    /// Whether each `CallSource` has a part of `counts` and `histograms`. Otherwise all calls are those of clients.
+    let separatesSources: Bool
+    private let capacity: Int
     /// A histogram for each command, or nil. The array owns a reference to each.
     private let histograms: UnsafeMutablePointer<Unmanaged<LatencyHistogram>?>
-    /// Error replies by their code.
-    private(set) var errors: [[UInt8]: Int64] = [:]
+    /// For each source, the error replies by their code, and their number.
+    private var errors: [(codes: [[UInt8]: Int64], total: Int64)] = CallSource.allCases.map { _ in ([:], 0) }
+    /// Those of all commands that have run here.
     private(set) var errorTotal: Int64 = 0
 
-    init(commandCount: Int) {
+    init(commandCount: Int, separatesSources: Bool = false) {
         self.commandCount = commandCount
-        unsafe counts = .allocate(capacity: max(1, commandCount))
-        unsafe counts.initialize(repeating: Counts(), count: commandCount)
-        unsafe histograms = .allocate(capacity: max(1, commandCount))
-        unsafe histograms.initialize(repeating: nil, count: commandCount)
+        self.separatesSources = separatesSources
+        capacity = commandCount * (separatesSources ? CallSource.allCases.count : 1)
+        unsafe counts = .allocate(capacity: max(1, capacity))
+        unsafe counts.initialize(repeating: Counts(), count: capacity)
+        unsafe histograms = .allocate(capacity: max(1, capacity))
+        unsafe histograms.initialize(repeating: nil, count: capacity)
     }
 
     deinit {
-        for index in 0..<commandCount { unsafe histograms[index]?.release() }
+        for index in 0..<capacity { unsafe histograms[index]?.release() }
         unsafe histograms.deallocate()
         unsafe counts.deallocate()
     }
 
-    subscript(index: Int) -> Counts {
-        precondition(index >= 0 && index < commandCount, "no command has this index")
-        return unsafe counts[index]
+    subscript(index: Int, source: CallSource = .client) -> Counts { unsafe counts[place(of: index, source)] }
+
+    @inline(__always)
+    private func place(of index: Int, _ source: CallSource) -> Int {
+        let place = source.rawValue &* commandCount &+ index
+        precondition(UInt(bitPattern: place) < UInt(bitPattern: capacity), "no command has this index")
+        return place
     }
 
-    public func snapshot(ofEachCommand detail: Detail) -> Snapshot {
-        var snapshot = Snapshot(errors: errors, errorTotal: errorTotal)
+    private func kept(_ sources: [CallSource]) -> [CallSource] { separatesSources ? sources : [.client] }
+
+    public func snapshot(ofEachCommand detail: Detail, in view: StatisticsView = .node) -> Snapshot {
+        let (counted, timed) = (kept(view.counted), kept(view.timed))
+        var snapshot = Snapshot(errors: [:], errorTotal: 0)
+        for source in counted {
+            snapshot.errors.merge(errors[source.rawValue].codes, uniquingKeysWith: +)
+            snapshot.errorTotal += errors[source.rawValue].total
+        }
         for index in 0..<commandCount {
-            let counts = unsafe counts[index]
-            guard counts.calls | counts.refused | counts.failed != 0 else { continue }
+            var counts = unsafe counts[index]
+            if separatesSources {
+                for source in counted.dropFirst() { counts.addCalls(of: self[index, source]) }
+                for source in timed.dropFirst() { counts.ticks &+= self[index, source].ticks }
+            }
+            guard counts.calls | counts.refused | counts.failed != 0 || counts.ticks != 0 else { continue }
             snapshot.total &+= counts.calls
             snapshot.ticks &+= counts.ticks
             guard detail != .none else { continue }
-            let durations = detail == .durations ? durations(of: index) : nil
+            let durations = detail == .durations ? durations(of: index, in: view) : nil
             snapshot.commands.append(Usage(index: index, counts: counts, durations: durations))
         }
         return snapshot
     }
 
     /// Returns nil if no time of the command was recorded.
-    public func durations(of index: Int) -> LatencyDistribution? {
-        precondition(index >= 0 && index < commandCount, "no command has this index")
-        return unsafe histograms[index]?.takeUnretainedValue().distribution
+    public func durations(of index: Int, in view: StatisticsView = .node) -> LatencyDistribution? {
+        LatencyDistribution(
+            sumOf: kept(view.timed).compactMap {
+                unsafe histograms[place(of: index, $0)]?.takeUnretainedValue().distribution
+            }
+        )
     }
 
     /// The number of calls of all commands on this thread.
-    public var total: Int64 { (0..<commandCount).reduce(0) { unsafe $0 &+ counts[$1].calls } }
+    public func total(in view: StatisticsView) -> Int64 {
+        kept(view.counted).reduce(0) { sum, source in (0..<commandCount).reduce(sum) { $0 &+ self[$1, source].calls } }
+    }
 
     /// - Parameter ticks: the duration of all `calls` together.
     @inline(__always)
-    mutating func count(_ index: Int, calls: Int = 1, ticks: UInt64, isTracked: Bool) {
-        precondition(UInt(bitPattern: index) < UInt(bitPattern: commandCount), "no command has this index")
+    mutating func count(_ index: Int, from source: CallSource = .client, calls: Int = 1, ticks: UInt64, isTracked: Bool)
+    {
+        let index = place(of: index, source)
         unsafe counts[index].calls &+= Int64(calls)
         unsafe counts[index].ticks &+= ticks
         guard isTracked else { return }
@@ -132,22 +163,27 @@ public struct CommandStatistics: ~Copyable {
         return unsafe histogram
     }
 
-    mutating func countRefusal(_ index: Int) { unsafe counts[index].refused += 1 }
+    mutating func countRefusal(_ index: Int, from source: CallSource) {
+        unsafe counts[place(of: index, source)].refused += 1
+    }
     /// Counts the failure of a call that was counted already.
-    mutating func countFailure(_ index: Int) { unsafe counts[index].failed += 1 }
+    mutating func countFailure(_ index: Int, from source: CallSource) {
+        unsafe counts[place(of: index, source)].failed += 1
+    }
 
-    mutating func countError(_ code: [UInt8]) {
-        errorTotal += 1
+    mutating func countError(_ code: [UInt8], from source: CallSource) {
+        if source != .forwarded { errorTotal += 1 }
+        errors[source.rawValue].total += 1
         // The number of distinct codes is limited, because a script could produce any number of them. Redis has the
         // same limit.
-        if errors[code] == nil, errors.count >= 128 { return }
-        errors[code, default: 0] += 1
+        if errors[source.rawValue].codes[code] == nil, errors[source.rawValue].codes.count >= 128 { return }
+        errors[source.rawValue].codes[code, default: 0] += 1
     }
 
     mutating func reset() {
-        unsafe counts.update(repeating: Counts(), count: commandCount)
-        for index in 0..<commandCount { resetHistogram(index) }
-        errors = [:]
+        unsafe counts.update(repeating: Counts(), count: capacity)
+        for index in 0..<capacity { resetHistogram(index) }
+        errors = errors.map { _ in ([:], 0) }
         errorTotal = 0
     }
 

@@ -108,6 +108,16 @@ public final class HotKeys: Sendable {
 extension KeyMeter {
     /// Counts some of the keys of a client's command that has run.
     func sampleKeys(of command: Command, _ arguments: Arguments, _ session: Session) {
+        if executor.adopted.isSamplingKeys, command.accessesKeys {
+            command.forEachKey(in: arguments) { index in
+                let name = arguments[index][0..<min(arguments[index].count, KeySampler.nameByteLimit)].array
+                executor.core.keySampler.count(
+                    KeyName(name, in: session.database),
+                    executor.core.conditions,
+                    at: executor.host.steadyMilliseconds
+                )
+            }
+        }
         guard executor.settings.hotKeyPercent > 0, !executor.isReplaying else { return }
         command.forEachKey(in: arguments) { index in
             guard executor.meter.drawSample(percent: executor.settings.hotKeyPercent), command.accessesKeys else {

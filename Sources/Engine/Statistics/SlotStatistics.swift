@@ -56,7 +56,9 @@ public struct SlotMeter {
     ) -> Interruption? {
         guard let statistics = executor.meter.slots else { return body() }
         let declaredSlot = slot(of: command, arguments, session)
-        let (mark, ticks) = (executor.reply.mark, executor.meter.statistics[command.index].ticks)
+        let (mark, ticks) = (
+            executor.reply.mark, executor.meter.statistics[command.index, executor.source(of: session)].ticks
+        )
         // MULTI has no key, so its size is added to that of EXEC.
         let received = arguments.requestByteCount + (command.runsTransaction ? Self.multiByteCount : 0)
 
@@ -65,7 +67,9 @@ public struct SlotMeter {
         if case .postponed = interruption { return interruption }  // It has not run yet.
         guard let slot = declaredSlot ?? executor.frame.scriptedSlot else { return interruption }
         let isQueued = session.transaction != nil
-        statistics[slot].ticks &+= executor.meter.statistics[command.index].ticks.since(ticks)
+        statistics[slot].ticks &+= executor.meter.statistics[command.index, executor.source(of: session)].ticks.since(
+            ticks
+        )
         statistics[slot].receivedBytes += Int64(received)
         if !isQueued { statistics[slot].sentBytes += Int64(executor.reply.mark - mark) }
         return interruption

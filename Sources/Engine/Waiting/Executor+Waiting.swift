@@ -179,11 +179,11 @@ extension Executor {
         waitingRoom.remove(wait)
         let total = wait.ticks &+ ticks
         session.commandCount &+= 1
-        meter.countCall(of: wait.command.index, ticks: total)
+        meter.countCall(of: wait.command.index, from: source(of: session), ticks: total)
         if total >= settings.slowTicks { logger.noteSlow(wait.command, wait.arguments, total, session) }
         writingApart(version: session.version) {
             write(reply)
-            countFailure(of: wait.command, since: 0)
+            countFailure(of: wait.command, since: 0, for: session)
             logger.noteReply(wait.command, wait.arguments, session, byteCount: reply.count)
             slotMeter.countForSlot(wait.command, wait.arguments, ticks: total, sentByteCount: reply.count)
             resume(session)

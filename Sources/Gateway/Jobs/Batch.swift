@@ -43,7 +43,7 @@ final class Batch: GatewayJob {
     private static let roundLimit = 2
 
     var plan = BatchPlan()
-    var kind = Kind.step
+    var kind = Kind.step { didSet { replies.isCounted = kind == .pipeline } }
     /// If set, the only part runs on this stream or not at all. In the second case, its reply is a null array.
     var requiredStream: LinkStream?
     /// The sources of scripts that are sent before each part.

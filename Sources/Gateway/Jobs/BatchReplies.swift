@@ -1,6 +1,7 @@
 // Turns the answers to the parts of a `Batch` into the replies to its commands, in their order.
 
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 
@@ -8,6 +9,8 @@ struct BatchReplies {
     /// A stream drops its written replies when they have so many bytes.
     private static let discardedByteCount = 64 << 10
 
+    /// Whether the commands are those of a client.
+    var isCounted = false
     /// The size of the replies that were written.
     private(set) var byteCount = 0
     /// The commands before this part were written.
@@ -70,6 +73,10 @@ struct BatchReplies {
                 }
             }
             byteCount += output.count - start
+            if isCounted {
+                let command = plan.operations[plan.parts[nextPart].operation].command
+                ShardAccess(gateway.executor).count(forwarded: command, reply: output.unsent[start..<output.count])
+            }
             nextPart = parts.upperBound
         }
         return true

@@ -1,4 +1,4 @@
-// INFO: the text of the entry node, with the sums of all shards in the section Keyspace.
+// INFO with `gateway-view node`: the text of the entry node, with the sums of all shards in the section Keyspace.
 //
 // Clients send INFO when they connect, and monitoring needs it most during a failure. So it does not wait for a shard
 // that is down, but says how many are missing.
@@ -48,13 +48,13 @@ final class InfoJob: GatewayJob {
 }
 
 /// Adds up lines such as `db0:keys=3,expires=1,avg_ttl=500`.
-struct KeyspaceSums {
+package struct KeyspaceSums {
     private static let average = "avg_ttl"
 
     /// The fields of each database, in their order. The average is kept as a sum.
     private var databases: [Int: [(name: Substring, sum: Double)]] = [:]
 
-    init(_ lines: some Sequence<Substring>) {
+    package init(_ lines: some Sequence<Substring>) {
         for line in lines {
             let halves = line.split(separator: ":")
             guard halves.count == 2, line.hasPrefix("db"), let number = Int(halves[0].dropFirst(2)) else { continue }
@@ -75,7 +75,7 @@ struct KeyspaceSums {
         }
     }
 
-    var lines: [String] {
+    package var lines: [String] {
         databases.sorted { $0.key < $1.key }.map { number, fields in
             let expiringCount = max(1, fields.first { $0.name == "expires" }?.sum ?? 0)
             let pairs = fields.map { name, sum in

@@ -61,7 +61,7 @@ struct ReadRound {
                 let stream = stream(lane)
                 isYoung =
                     isYoung || stream.ages.contains { $0.microseconds <= needed && plan.part(index, has: $0.slot) }
-                if isYoung, stream.reply(at: range).errorKind != nil { isRefused = true }
+                if isYoung, stream.reply(at: range).errorKind?.isRefusal == true { isRefused = true }
             }
             // A refusal shows no data, and may have waited for `gateway-timeout`.
             if isRefused { isYoung = false }

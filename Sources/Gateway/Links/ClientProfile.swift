@@ -20,7 +20,10 @@ package struct ClientProfile: Equatable {
     package var isNoTouch = false
     package var isNoEvict = false
     package var fieldsets: [Fieldset] = []
-    /// Whether the session only gets messages. It has no user, and runs no command. It needs `LinkVersion.third`.
+
+    // The next ones need `LinkVersion.third`.
+
+    /// Whether the session only gets messages. It has no user, and runs no command.
     package var onlyListens = false
     /// The id of the client on the entry node; 0 if that has version 1.1.
     package var clientID: Int64 = 0
@@ -51,7 +54,8 @@ package struct ClientProfile: Equatable {
     var encoded: [UInt8] {
         let buffer = ReplyBuffer(capacity: 256)
         func write(_ words: [[UInt8]]) { for word in words { word.withBytes(buffer.bulk) } }
-        buffer.array(15)
+        let later = onlyListens || clientID != 0 ? [onlyListens ? 1 : 0, clientID, usesTLS ? 1 : 0] : []
+        buffer.array(12 + later.count)
         write([Array(peer.host.utf8), Array(local.host.utf8), name, user, rules])
         for number in [peer.port, local.port, database, Int(version), isNoTouch ? 1 : 0, isNoEvict ? 1 : 0] {
             buffer.integer(number)
@@ -61,15 +65,12 @@ package struct ClientProfile: Equatable {
             buffer.array(fieldset.count)
             write(fieldset)
         }
-        for number in [onlyListens ? 1 : 0, clientID, usesTLS ? 1 : 0] { buffer.integer(number) }
+        for number in later { buffer.integer(number) }
         return buffer.unsent.array
     }
 
     init?(_ payload: Bytes) {
-        let input = InputBuffer()
-        input.append(payload)
-        var parser = ReplyParser()
-        guard let reply = try? parser.next(from: input), reply.elements.count >= 12 else { return nil }
+        guard let reply = Reply(parsing: payload), reply.elements.count >= 12 else { return nil }
         let numbers = reply.elements[5..<11].compactMap(\.integer)
         guard numbers.count == 6, numbers[2] >= 0, numbers[3] == 2 || numbers[3] == 3 else { return nil }
         peer = SocketAddress(host: reply[0].text, port: numbers[0])

@@ -136,6 +136,7 @@ final class IncomingLink {
         do throws(SessionRefusal) {
             remote.attach(try gateway.host.admit(remote, profile), on: gateway.executor)
             remoteSessions[remote.number] = remote
+            remote.clientID = profile.clientID
         } catch {
             refuse(remote, error.text)
         }

@@ -65,9 +65,12 @@ final class LinkStream: StreamEnd {
         if profileVersion != forwarder.session.profileVersion {
             var profile = forwarder.profile
             if let version { profile.version = version }
+            if link.version < .third { profile.clientID = 0 }
             profileVersion = forwarder.session.profileVersion
             send(.profile, profile.encoded)
         }
+        var options = options
+        if link.version >= .third, !isFeed { options.commandNumber = forwarder.splitCommandNumber }
         if exchange(&self.options, with: options) != options { send(.options, options.encoded) }
         if forwarder.session.hasHungUp { tellHangUp() }
         if forwarder.session.cachesKeys, isOrdinary, let tracking = forwarder.session.tracking {

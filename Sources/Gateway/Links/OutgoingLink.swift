@@ -88,6 +88,8 @@ final class OutgoingLink {
     /// A retiring link pauses for one tick in ten. So it runs dry, but a long command does not stop the others.
     var takesRequests: Bool { isOpen && !isSilent && (retiringTickCount == 0 || retiringTickCount % 10 != 1) }
     var leadsToPrimary: Bool { gateway.topology.isPrimary(node) }
+    /// The age of the present attempt to connect.
+    var openingMilliseconds: Int64? { if case .opening(_, let since) = state { gateway.now - since } else { nil } }
     /// Whether waiting for the link is useless.
     var isRefused: Bool { refusalCount >= Self.refusalLimit }
     /// Why the link takes no requests, or has ended.

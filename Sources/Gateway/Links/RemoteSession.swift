@@ -24,6 +24,8 @@ package final class RemoteSession: StreamEnd {
     package private(set) var session: Session?
     private(set) var router: RemoteRouter?
     private var executor: Executor?
+    /// The id of the client on the entry node.
+    package internal(set) var clientID: Int64 = 0
 
     /// Nil after the end.
     private var link: IncomingLink?
@@ -41,6 +43,9 @@ package final class RemoteSession: StreamEnd {
     }
 
     // MARK: For the worker
+
+    /// Whether a command about the whole cluster must answer with this node's share.
+    package var wantsShare: Bool { router?.options.wantsShare == true }
 
     /// Like `recv`.
     package func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {

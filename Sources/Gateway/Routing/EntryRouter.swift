@@ -34,6 +34,7 @@ final class EntryRouter: SessionRouter {
         }
         switch command.routing {
         case .local, .subscription: return true
+        case .information: return client?.gateway.showsCluster == true
         case .watch: return session.transaction != nil  // It gets an error.
         case .transaction:
             guard let transaction = session.transaction else { return true }

@@ -10,6 +10,7 @@ internal import ApusTransactions
 final class RemoteRouter: SessionRouter {
     var options = RemoteOptions() {
         didSet {
+            if options.isOrdinary { (session.router, session.ownTable) = (nil, nil) }
             if options.reportsAges {
                 session.obstacles.insert(.reportsAges)
             } else {
@@ -74,6 +75,12 @@ final class RemoteRouter: SessionRouter {
 
     func didRead(slot: Int, ageMicroseconds: UInt32) {
         remote?.send(.age, KeyAge(slot: slot, microseconds: ageMicroseconds).encoded)
+    }
+
+    func role(of command: Command, isQueued: Bool) -> CommandLog.Role {
+        let hasRunAtEntry =
+            [.local, .subscription, .information].contains(command.routing) && !isQueued && options.expectedSlots == nil
+        return hasRunAtEntry || options.wantsShare ? .copy : options.commandNumber.map(CommandLog.Role.part) ?? .whole
     }
 
     func track(_ event: TrackingEvent) {

@@ -7,6 +7,7 @@ internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusTransactions
+internal import Synchronization
 
 final class CrossShardJob: GatewayJob {
     private enum Coordinator {
@@ -20,6 +21,7 @@ final class CrossShardJob: GatewayJob {
     /// The number of queued commands; nil for a single command.
     private let queuedCount: Int?
     private var indexRemoval: IndexRemoval?
+    private let table: TransactionTable
 
     /// - Parameter hasOwnStreams: whether another job uses the client's streams meanwhile.
     convenience init(_ command: Command, _ words: OwnedArguments, _ client: Forwarder, hasOwnStreams: Bool = false) {
@@ -55,6 +57,8 @@ final class CrossShardJob: GatewayJob {
         )
         self.queuedCount = queuedCount
         self.transport = transport
+        table = gateway.transactions
+        table.drivenCount.add(1, ordering: .relaxed)
         let shard = ShardAccess(gateway.executor)
         var seen: Set<[UInt8]> = []
         for (command, words) in commands where command.group == .scripting {
@@ -73,6 +77,8 @@ final class CrossShardJob: GatewayJob {
             ? .scripts(ScriptCoordinator(request, for: client.session, shard, gateway.coordination))
             : .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
     }
+
+    deinit { table.drivenCount.subtract(1, ordering: .relaxed) }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         if let indexRemoval { return indexRemoval.advance(client, reply) }

@@ -7,6 +7,7 @@ internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
+internal import ApusTransactions
 internal import Synchronization
 
 enum ClientCommands {
@@ -249,9 +250,18 @@ enum ClientCommands {
         guard time >= 0 else { throw .text("ERR timeout is negative") }
         let (until, overflows) = call.executor.now.addingReportingOverflow(time)
         guard !overflows else { throw .text("ERR timeout is out of range") }
-        call.executor.pause(mode, until: until, for: .client)
+        call.executor.pause(mode, until: until, for: call.wantsShare ? .gateway : .client)
         call.executor.learnConditions()
-        call.reply.ok()
+        guard call.wantsShare else { return call.reply.ok() }
+        confirmPause(call.leaveGap(pausesTransaction: false), by: min(until, call.executor.now + 1000), call.executor)
+    }
+
+    /// Replies when the transactions across shards that have begun before the pause are done, or at the deadline.
+    private static func confirmPause(_ ticket: Ticket, by deadline: Int64, _ executor: Executor) {
+        guard executor.core.transactions.drivenCount.load(ordering: .relaxed) == 0 || executor.now >= deadline else {
+            return executor.later { confirmPause(ticket, by: deadline, $0) }
+        }
+        executor.core.post(.answer(ticket, Array("+OK\r\n".utf8)), to: ticket.worker)
     }
 
     static let unpause = Command(
@@ -264,7 +274,7 @@ enum ClientCommands {
         complexity: "O(N) where N is the number of paused clients",
         scope: .everything
     ) { call throws(CommandError) in
-        call.executor.core.conditions.change { $0.pauses[.client] = nil }
+        call.executor.core.conditions.change { ($0.pauses[.client], $0.pauses[.gateway]) = (nil, nil) }
         call.executor.learnConditions()
         call.executor.applyExpiryMode()
         call.reply.ok()
@@ -371,22 +381,30 @@ enum ClientCommands {
     ) { call throws(CommandError) in
         // Only existing connections are closed. Otherwise a killed client could reconnect to a worker that has not
         // handled this command yet, and be killed again.
-        let (caller, newest) = (call.session.id, call.node.newestClientID)
-        guard call.arguments.count > 3 else {
-            let (address, isGateway) = (call.arguments[2].text, call.executor.isRouted)
-            return call.askWorkers(pausesTransaction: true) { worker in
-                kill(on: worker, by: caller) {
-                    $0.id <= newest && $0.address == address && (!isGateway || $0.remote == nil)
-                }
-            } _: { counts, reply in
-                if counts.contains(where: { $0 > 0 }) { reply.ok() } else { reply.error("ERR No such client") }
+        let (caller, newest) = (call.callerID, call.node.newestClientID)
+        let repliesWithCount = call.arguments.count > 3 || call.wantsShare
+        func write(_ count: Int, to reply: ReplyBuffer) {
+            if repliesWithCount {
+                reply.integer(count)
+            } else if count > 0 {
+                reply.ok()
+            } else {
+                reply.error("ERR No such client")
             }
         }
-        guard let filter = filter(call, skipsCaller: true) else { return }
+        if call.seesCluster { return call.askMembers { write($0.all.sum, to: $1) } }
+        let matches: @Sendable (Client) -> Bool
+        if call.arguments.count == 3 {
+            let (address, isVisible) = (call.arguments[2].text, Client.visibility(to: call.session))
+            matches = { $0.address == address && isVisible($0) }
+        } else {
+            guard let filter = filter(call, skipsCaller: true) else { return }
+            matches = filter.matches
+        }
         call.askWorkers(pausesTransaction: true) { worker in
-            kill(on: worker, by: caller) { $0.id <= newest && filter.matches($0) }
+            kill(on: worker, by: caller) { $0.id <= newest && matches($0) }
         } _: { counts, reply in
-            reply.integer(counts.reduce(0, +))
+            write(counts.reduce(0, +), to: reply)
         }
     }
 

@@ -1,7 +1,10 @@
 // CLIENT TRACKING and the commands about it: clients that cache values are told when keys change.
 
+internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusGateway
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusServer
 internal import Synchronization
@@ -24,11 +27,17 @@ extension ClientCommands {
             """
     ) { call throws(CommandError) in
         let request = try TrackingRequest(call)
-        let target = try request.targetID.map { id throws(CommandError) in
-            guard let worker = call.node.clientWorkers.withLock({ $0[id] }) else {
-                throw .text("ERR The client ID you want redirect to does not exist")
-            }
-            return SessionAddress(worker: worker, id: id)
+        let target = request.targetID.flatMap { id in
+            call.node.clientWorkers.withLock { $0[id] }.map { SessionAddress(worker: $0, id: id) }
+        }
+        // The entry node looks for the target.
+        if call.wantsShare { return call.reply.integer(target == nil ? 0 : 1) }
+        if request.isOn, call.executor.isRouted, !call.worker.needGateway().canGather {
+            throw .text("ERR Client tracking on the gateway needs Apus 1.2 or later on all nodes")
+        }
+        if let id = request.targetID, target == nil {
+            guard request.isOn, call.executor.isRouted else { return call.reply.error(missingTargetText) }
+            return begin(request, lookingFor: id, call)
         }
         guard request.isOn else {
             call.executor.tracker.setTracking(nil, for: call.session)
@@ -44,9 +53,25 @@ extension ClientCommands {
         }
     }
 
+    private static let missingTargetText = "ERR The client ID you want redirect to does not exist"
+
+    /// Behind a load balancer, the target is often a client of another node.
+    private static func begin(_ request: TrackingRequest, lookingFor id: Int64, _ call: Call) {
+        let (executor, caller) = (call.executor, call.session.id)
+        call.askMembers { shares, reply in
+            guard let node = shares.members.first(where: { $0.share == .integer(1) })?.member.id,
+                let session = executor.host.session(caller)
+            else { return reply.error(missingTargetText) }
+            if let refusal = request.refusal(having: session.tracking) { return reply.error("ERR " + refusal) }
+            begin(request, target: SessionAddress(worker: 0, id: id), on: node, executor, session)
+            reply.ok()
+        }
+    }
+
     private static func begin(
         _ request: TrackingRequest,
         target: SessionAddress?,
+        on node: NodeID? = nil,
         _ executor: Executor,
         _ session: Session
     ) {
@@ -55,7 +80,9 @@ extension ClientCommands {
         if request.options.contains(.broadcast), request.prefixes.isEmpty, !prefixes.contains([]) {
             prefixes.append([])
         }
-        executor.tracker.setTracking(Tracking(request.options, target: target, prefixes: prefixes), for: session)
+        var tracking = Tracking(request.options, target: target, prefixes: prefixes)
+        tracking.targetNode = node
+        executor.tracker.setTracking(tracking, for: session)
     }
 
     private static let caching = Command(

@@ -111,7 +111,9 @@ enum MigrateCommand {
                 // This node became a replica during the transfer. Its new primary still has the keys, so they stay.
                 handOver(departure, removing: [], executor)
                 result = Array("-READONLY You can't write against a read only replica.\r\n".utf8)
-            } else if arrived.isEmpty || Array(conditions.pauses.keys) != [.client] {
+            } else if arrived.isEmpty || !conditions.pauses.keys.allSatisfy({ $0 == .client || $0 == .gateway })
+                || conditions.pauses.isEmpty
+            {
                 // A failover or a shutdown waits for keys in transit, so their pauses must not delay the removal.
                 handOver(departure, removing: arrived, executor)
                 result = reply(departure.transfer.result.failure)

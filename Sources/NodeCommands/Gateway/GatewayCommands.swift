@@ -8,6 +8,7 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
+internal import ApusStorage
 
 enum GatewayCommands {
     /// Returns the command that the gateway has in place of `command`.
@@ -20,16 +21,19 @@ enum GatewayCommands {
 
     private static func ownVariant(of command: Command) -> Command? {
         switch command.name {
-        case "cluster", "cluster|transactions": return nil
+        case "cluster", "cluster|transactions", "cluster|relay": return nil
         case _ where command.group == .cluster, "trimslots":
             return refusal(of: command, "ERR This instance has cluster support disabled")
-        case "sentinel", "sync", "psync", "replconf", "replicaof", "slaveof", "failover":
+        case "sync", "psync", "replconf":
+            return refusal(of: command, advice: "`apus cluster backup` copies the data of all shards")
+        case "replicaof", "slaveof", "client|import-source":
+            return refusal(of: command, advice: "`apus cluster import` copies another server into all shards")
+        case "failover": return refusal(of: command, advice: "`apus cluster failover` replaces the primary of a shard")
+        case "sentinel":
             return refusal(
                 of: command,
-                "ERR \(command.name.uppercased()) concerns one node. Use its ordinary port, and not the gateway"
+                advice: "A client of the gateway needs no Sentinel, because it keeps its connection in a failover"
             )
-        case "client|import-source":
-            return refusal(of: command, "ERR An import concerns one node. Use its ordinary port, and not the gateway")
         // The state of the entry node says nothing about the data.
         case "ping": return Command(variantOf: command, flags: command.flags.union([.loading, .stale]))
         case "role": return role(command)
@@ -44,8 +48,13 @@ enum GatewayCommands {
             }
         case _ where command.traits.contains(.changesDefinitions):
             return Command(variantOf: command, flags: command.flags.subtracting(.write))
-        default: return nil
+        default: return ClusterMerges.variant(of: command)
         }
+    }
+
+    private static func refusal(of command: Command, advice: String) -> Command {
+        let title = String(command.name.uppercased().map { $0 == "|" ? " " : $0 })
+        return refusal(of: command, "ERR \(title) concerns one node, and the gateway stands for a cluster. \(advice)")
     }
 
     private static func refusal(of command: Command, _ text: String) -> Command {
@@ -69,6 +78,10 @@ enum GatewayCommands {
             let directives = stride(from: 2, to: call.arguments.count, by: 2).map {
                 Directive.named(call.arguments[$0].text.lowercased())
             }
+            let isAlone = call.executor.slotMap?.members.count ?? 1 == 1
+            if !isAlone, let name = directives.lazy.compactMap({ $0?.name }).first(where: secretNames.contains) {
+                return try setSecret(name, call)
+            }
             let isShared = directives.map { $0 != nil && $0?.obstacleToSharing == nil }
             if !isShared.contains(false) { return share(call) }
             // The original refuses an unknown or immutable directive, and then changes nothing.
@@ -76,6 +89,38 @@ enum GatewayCommands {
                 return try original.runBody(call)
             }
             throw .text("ERR Some of these settings apply to all nodes, and others to this one. Set them separately")
+        }
+    }
+
+    /// The secrets that must be the same on all nodes.
+    private static let secretNames: Set<String> = [
+        "requirepass", "masterauth", "masteruser", "cluster-secret", "cluster-secret-previous",
+    ]
+
+    /// A secret must not cross the bus. But `requirepass` is the password of the default user, whose hash may.
+    private static func setSecret(_ name: String, _ call: Call) throws(CommandError) {
+        guard name == "requirepass" else {
+            return call.reply.error(
+                "ERR \(name) must be the same on all nodes, and a secret does not cross the bus. Set it with `apus cluster call CONFIG SET \(name) ...`"
+            )
+        }
+        guard call.arguments.count == 4 else {
+            throw .text(
+                "ERR On the gateway, requirepass needs a call of its own. `apus cluster call CONFIG SET ...` sets several secrets on all nodes"
+            )
+        }
+        let (password, node) = (call.arguments[3].array, call.node)
+        let hasReplicas = call.executor.slotMap?.members.contains { $0.primary != nil } == true
+        let isNodesLogin = [[], User.defaultName].contains(call.configuration.primaryUser)
+        guard !hasReplicas || !isNodesLogin || password.isEmpty || password == call.configuration.primaryPassword else {
+            throw .text(
+                "ERR The replicas could not log in with their masterauth any more. Set both on all nodes: `apus cluster call CONFIG SET requirepass NEW masterauth NEW`"
+            )
+        }
+        let rules = [Array("resetpass".utf8), password.isEmpty ? Array("nopass".utf8) : [UInt8(ascii: ">")] + password]
+        EverywhereCommand.share(.user(User.defaultName, rules: rules), for: call) { _, report, reply in
+            node.configuration.withLock { $0.requirePass = password }
+            if let error = report.errorReply { reply.error(error) } else { reply.ok() }
         }
     }
 

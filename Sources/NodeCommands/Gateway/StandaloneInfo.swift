@@ -14,13 +14,19 @@ struct StandaloneInfo: Sendable {
     }
 
     func rewrite(_ text: String) -> String {
+        rewrite(text.split(separator: "\r\n" as Character, omittingEmptySubsequences: false).map(String.init)).joined(
+            separator: "\r\n"
+        )
+    }
+
+    func rewrite(_ lines: [String]) -> [String] {
         var isAboutReplication = false
-        return text.split(separator: "\r\n" as Character, omittingEmptySubsequences: false).compactMap { line in
+        return lines.compactMap { line in
             if line.hasPrefix("#") { isAboutReplication = line == "# Replication" }
             let name = line.prefix { $0 != ":" }
             if isAboutReplication, Self.describesLink(name) { return nil }
-            return values[name].map { "\(name):\($0)" } ?? String(line)
-        }.joined(separator: "\r\n")
+            return values[name].map { "\(name):\($0)" } ?? line
+        }
     }
 
     /// Whether a field describes this node's primary or one of its replicas.

@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusServer
 
@@ -70,6 +71,10 @@ enum CommandLogCommands {
     /// length of the log, which is also the maximum.
     static func show(_ kind: CommandLog.Kind, limit: Int64, _ call: Call) {
         let most = min(limit < 0 ? .max : Int(limit), kind.length(in: call.configuration))
+        if call.wantsShare { return ClusterLog.writeShare(of: kind, limit: most, call) }
+        if call.seesCluster {
+            return call.askMembers { Reply.array(Array(ClusterLog.merged($0).prefix(most))).write(to: $1) }
+        }
         call.askWorkers {
             $0.executor.logger.commandLog(kind)
         } _: { entries, reply in
@@ -79,6 +84,8 @@ enum CommandLogCommands {
 
     static func count(_ kind: CommandLog.Kind, _ call: Call) {
         let most = kind.length(in: call.configuration)
+        if call.wantsShare { return ClusterLog.writeShare(of: kind, limit: most, call) }
+        if call.seesCluster { return call.askMembers { $1.integer(min(ClusterLog.merged($0).count, most)) } }
         call.askWorkers {
             $0.executor.logger.commandLog(kind).count
         } _: { counts, reply in
@@ -99,13 +106,18 @@ enum CommandLogCommands {
         for entry in entries {
             reply.array(6)
             reply.integer(entry.number)
-            reply.integer(entry.unixSeconds)
-            reply.integer(entry.amount)
-            reply.array(entry.arguments.count)
-            for argument in entry.arguments { argument.withBytes { reply.bulk($0) } }
-            reply.bulk(entry.address)
-            entry.clientName.withBytes { reply.bulk($0) }
+            reply.integer(entry.unixMicroseconds / 1_000_000)
+            writeCommand(of: entry, to: reply)
         }
+    }
+
+    /// Writes the last four elements of an entry.
+    static func writeCommand(of entry: CommandLog.Entry, to reply: ReplyBuffer) {
+        reply.integer(entry.amount)
+        reply.array(entry.arguments.count)
+        for argument in entry.arguments { argument.withBytes { reply.bulk($0) } }
+        reply.bulk(entry.address)
+        entry.clientName.withBytes { reply.bulk($0) }
     }
 
     private static func kind(_ word: Bytes) throws(CommandError) -> CommandLog.Kind {

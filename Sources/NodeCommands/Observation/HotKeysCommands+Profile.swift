@@ -26,7 +26,7 @@ extension HotKeysCommands {
         let inProgress = CommandError.text("ERR hotkey tracking session already in progress")
         guard call.node.core.keyProfiler.isActive(at: now) != true else { throw inProgress }
         let (options, used) = (try KeyProfile.Options(call), ProcessorTime(of: .process))
-        if let slot = options.slots?.first(where: { !call.serves($0) }) {
+        if !call.wantsShare, let slot = options.slots?.first(where: { !call.serves($0) }) {
             return call.reply.error("ERR slot \(slot) not handled by this node")
         }
         let seconds = (user: used.userSeconds, system: used.systemSeconds)

@@ -17,7 +17,7 @@ enum HotKeysCommands {
             "A container for commands about the most used keys.",
             group: .server,
             since: "9.2.0",
-            subcommands: [get, reset, start, stop]
+            subcommands: [get, reset, start, stop, sample]
         )
     ]
 
@@ -31,9 +31,36 @@ enum HotKeysCommands {
         complexity: "O(N) where N is the number of keys returned",
         scope: .nothing
     ) { call throws(CommandError) in
+        if call.seesCluster {
+            let (profileLimit, limit) = (
+                call.node.core.keyProfiler.profile?.options.keyCount, call.configuration.hotKeyCount
+            )
+            return call.askMembers {
+                (ClusterHotKeys.profile($0.all, limit: profileLimit) ?? ClusterHotKeys.keys($0.all, limit: limit))
+                    .write(to: $1)
+            }
+        }
         if let profile = call.node.core.keyProfiler.profile { return reply(profile, call) }
         if call.followsRedis88, call.configuration.hotKeyCount == 0 { return call.reply.null() }
-        let keys = call.node.core.hotKeys.report(at: Clock.steadyMilliseconds()).keys
+        reply(call.node.core.hotKeys.report(at: Clock.steadyMilliseconds()), call)
+    }
+
+    static let sample = Command(
+        "hotkeys|sample",
+        "Counts the accesses of the next second, and returns the most used keys of the sample before.",
+        arity: .exactly(2),
+        flags: [.admin, .loading, .stale],
+        group: .server,
+        since: "9.2.0",
+        complexity: "O(N log N) for up to 10,000 keys of the sample",
+        scope: .nothing
+    ) { call throws(CommandError) in
+        if call.seesCluster { return call.askMembers { ClusterHotKeys.keys($0.all, limit: 0).write(to: $1) } }
+        reply(call.node.core.keySampler.renew(call.node.core.conditions, at: Clock.steadyMilliseconds()), call)
+    }
+
+    private static func reply(_ report: HotKeys.Report, _ call: Call) {
+        let keys = report.keys
         call.reply.array(keys.count)
         for key in keys {
             call.reply.map(3)

@@ -5,7 +5,9 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusKeyspace
+internal import ApusLink
 internal import ApusMetrics
 internal import ApusProtocol
 internal import ApusServer
@@ -28,11 +30,18 @@ enum InfoCommand {
         scope: .nothing,
         syntax: "[<section>...]"
     ) { call throws(CommandError) in
-        let sections = MetricSection.selected(by: call.arguments.from(1).arrays.map { $0.text.lowercased() })
+        let names = call.arguments.from(1).arrays.map { $0.text.lowercased() }
+        let sections = MetricSection.selected(by: names)
         guard call.executor.isRouted else {
-            return call.readNode(for: sections) { InfoText(sections, of: $0).write(to: $1) }
+            return call.readNode(for: sections, in: names.contains("share") ? .share : .node) {
+                InfoText(sections, of: $0).write(to: $1)
+            }
         }
+        if call.wantsShare { return writeShare(of: sections, call) }
         let standalone = StandaloneInfo(call.configuration)
+        if call.seesCluster, sections.contains(where: { $0.members != nil }) {
+            return merge(sections, standalone, call)
+        }
         call.readNode(for: sections) { $1.verbatim(standalone.rewrite(InfoText(sections, of: $0).string)) }
     }
 
@@ -51,11 +60,40 @@ enum InfoCommand {
     ) { call throws(CommandError) in
         call.readNode(for: MetricSection.cheap) { PrometheusText(MetricSection.cheap, of: $0).write(to: $1) }
     }
+
+    /// Clients send INFO when they connect, and monitoring needs it most during a failure.
+    private static let patienceMilliseconds: Int64 = 500
+
+    /// A share is the epoch of the counters, and the text.
+    private static func writeShare(of sections: [MetricSection], _ call: Call) {
+        let epoch = "\(call.node.runID) \(call.node.memberCounters.resetCount)"
+        call.readNode(for: sections, in: .share) { reading, reply in
+            reply.array(2)
+            reply.bulk(epoch)
+            InfoText(sections, of: reading).write(to: reply)
+        }
+    }
+
+    private static func merge(_ sections: [MetricSection], _ standalone: StandaloneInfo, _ call: Call) {
+        let counters = call.node.memberCounters
+        call.askMembers(patienceMilliseconds: patienceMilliseconds) { shares, reply in
+            let members = shares.members.map { member, share in
+                (member.id, member.isPrimary, share.map { ClusterInfo.Share($0[1].bytes ?? [], epoch: $0[0].text) })
+            }
+            ClusterInfo(sections, of: members, counters).text(rewrite: standalone.rewrite).withBytes {
+                reply.verbatim($0, format: Array("txt".utf8))
+            }
+        }
+    }
 }
 
 extension Call {
     /// Gathers what `sections` need, and then calls `write` to write the reply.
-    fileprivate func readNode(for sections: [MetricSection], _ write: @escaping (NodeReading, ReplyBuffer) -> Void) {
+    fileprivate func readNode(
+        for sections: [MetricSection],
+        in view: StatisticsView = .node,
+        _ write: @escaping (NodeReading, ReplyBuffer) -> Void
+    ) {
         let needs = sections.reduce(into: MetricSection.Needs()) { $0.formUnion($1.needs) }
         let partitions = needs.contains(.partitions) ? node.core.partitions.all : .none
         let withSizes = needs.contains(.keySizes)
@@ -64,7 +102,7 @@ extension Call {
         guard needs.contains(.workers) || !busy.isEmpty else { return write(reading, reply) }
         askWorkers(isUrgent: true) { worker in
             worker.executor.publishFigures(of: busy, withSizes: withSizes)  // This worker may have had their locks.
-            return WorkerReport(worker, needs)
+            return WorkerReport(worker, needs, in: view)
         } _: { workers, reply in
             // Figures that were complete must not include the later commands of a transaction.
             reading.complete(with: workers, renewingPartitions: !busy.isEmpty)

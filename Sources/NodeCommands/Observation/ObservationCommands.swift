@@ -4,6 +4,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusServer
 
@@ -173,11 +174,15 @@ enum ObservationCommands {
         tips: ["request_policy:all_nodes", "response_policy:agg_sum"],
         syntax: "[<event>...]"
     ) { call throws(CommandError) in
-        let names = call.arguments.from(2).arrays.map(\.text)
+        if call.seesCluster { return call.askMembers { $1.integer(Set($0.all.flatMap(\.elements).map(\.text)).count) } }
+        let (names, isShare) = (call.arguments.from(2).arrays.map(\.text), call.wantsShare)
         call.askWorkers { worker in
             let known = names.isEmpty ? Array(worker.executor.logger.latencyEvents.keys) : names
             return known.filter { worker.executor.logger.resetLatencyEvent($0) }
         } _: { forgotten, reply in
+            guard !isShare else {
+                return Reply.array(forgotten.joined().map { .string(Array($0.utf8)) }).write(to: reply)
+            }
             reply.integer(Set(forgotten.joined()).count)
         }
     }
@@ -225,9 +230,9 @@ enum ObservationCommands {
                 guard let command = table.all.first(where: { $0.name == name }) else { return [] }
                 return command.shownSubcommands.isEmpty ? [command] : command.shownSubcommands
             }
-        let ticks = call.executor.core.ticks
+        let (ticks, view) = (call.executor.core.ticks, call.statisticsView)
         call.askWorkers { worker in
-            chosen.map { worker.executor.statistics.durations(of: $0.index) }
+            chosen.map { worker.executor.statistics.durations(of: $0.index, in: view) }
         } _: { histograms, reply in
             let opening = reply.openArray()
             var count = 0
@@ -261,26 +266,49 @@ enum ObservationCommands {
         reply.closeMap(opening, pairs: steps)
     }
 
-    /// Collects the delays of all workers by event, and passes them to `write`.
+    /// Collects the delays of all workers or members by event, and passes them to `write`.
     private static func askForEvents(
         _ call: Call,
         _ write: @escaping ([String: LatencyMonitor.Event], ReplyBuffer) -> Void
     ) {
+        if call.seesCluster {
+            return call.askMembers { shares, reply in
+                let events = shares.all.flatMap(\.pairs).map { ($0.text, LatencyMonitor.Event(share: $1)) }
+                write(Dictionary(events) { $0.joined(with: $1) }, reply)
+            }
+        }
+        let isShare = call.wantsShare
         call.askWorkers {
             $0.executor.logger.latencyEvents
         } _: { parts, reply in
-            var all: [String: LatencyMonitor.Event] = [:]
-            for events in parts {
-                all.merge(events) { first, second in
-                    var event = LatencyMonitor.Event()
-                    event.samples = (first.samples + second.samples).sorted { $0.unixSeconds < $1.unixSeconds }
-                        .suffix(160)
-                    event.longest = max(first.longest, second.longest)
-                    (event.sum, event.count) = (first.sum &+ second.sum, first.count + second.count)
-                    return event
-                }
+            let all = Dictionary(parts.joined().map { ($0, $1) }) { $0.joined(with: $1) }
+            if isShare {
+                Reply.array(all.flatMap { [.string(Array($0.utf8)), $1.share] }).write(to: reply)
+            } else {
+                write(all, reply)
             }
-            write(all, reply)
         }
+    }
+}
+
+extension LatencyMonitor.Event {
+    fileprivate var share: Reply {
+        .array(([longest, sum, Int64(count)] + samples.flatMap { [$0, $1] }).map { .integer(Int($0)) })
+    }
+
+    fileprivate init(share: Reply) {
+        self.init()
+        (longest, sum, count) = (Int64(share[0].number), Int64(share[1].number), share[2].number)
+        samples = Reply.array(Array(share.elements.dropFirst(3))).pairs.map { (Int64($0.number), Int64($1.number)) }
+    }
+
+    /// Keeps the longest delay of each second.
+    fileprivate func joined(with other: Self) -> Self {
+        var event = Self()
+        event.samples = Dictionary(samples + other.samples, uniquingKeysWith: max).sorted(by: <).suffix(160).map {
+            ($0, $1)
+        }
+        (event.longest, event.sum, event.count) = (max(longest, other.longest), sum &+ other.sum, count &+ other.count)
+        return event
     }
 }

@@ -1,7 +1,7 @@
 // The role of the other end of a connection: an application, or another node.
 
 internal import ApusConfiguration
-internal import ApusEngine
+package import ApusEngine
 package import ApusGateway
 
 extension Client {
@@ -24,6 +24,18 @@ extension Client {
     package var replica: Replica? { if case .replica(let replica) = role { replica } else { nil } }
     package var slotImport: SlotImport? { if case .importSource(let slotImport) = role { slotImport } else { nil } }
     var forwarder: Forwarder? { if case .gateway(let forwarder) = role { forwarder } else { nil } }
+    /// The id of the connection that has sent the running command, also if that has come through a gateway.
+    package var callerID: Int64 { remote?.clientID ?? id }
+    /// Whether the running command must answer with this node's share of the view of the cluster.
+    package var wantsShare: Bool { remote?.wantsShare == true }
+
+    /// Whether CLIENT LIST and KILL of `caller` concern this client. On the gateway, remote sessions would look like
+    /// further connections, and the view of the cluster has no replication.
+    package static func visibility(to caller: Session) -> @Sendable (Client) -> Bool {
+        let (isRouted, isShare) = (caller.isRouted, (caller as? Client)?.wantsShare == true)
+        return { !isRouted || $0.remote == nil && !(isShare && ($0.isReplica || $0.sendsChanges)) }
+    }
+
     /// The remote session without a user gets the messages for all subscribers of an entry node, so it may lag as far as a
     /// replica.
     var outputClass: ClientClass { !isSubscriber ? .normal : isRemote && user == nil ? .replica : .pubsub }

@@ -99,7 +99,7 @@ package final class Client: Session {
         local = profile.local
         role = .remote(remote)
         lastInteraction = now
-        super.init(id: id, worker: worker, now: now)
+        super.init(id: id, worker: worker, view: ClientView(usesTLS: profile.usesTLS, isIPv6: false), now: now)
     }
 
     package override var address: String { isUnixSocket ? "\(local.host):0" : peer.description }

@@ -6,7 +6,7 @@ internal import ApusEngine
 /// Thread: the worker's.
 package struct PrimaryFeed {
     /// The connection to the primary.
-    private(set) var client: Client?
+    package private(set) var client: Client?
     /// Whether the primary has asked for this node's offset, and has not got it yet.
     private(set) var owesConfirmation = false
     /// The slot imports that the primary has announced. Some of them may have ended.

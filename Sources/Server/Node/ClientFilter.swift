@@ -22,7 +22,7 @@ package struct ClientFilter: Sendable {
     /// - Parameter call: CLIENT LIST or KILL. The filter begins with the third argument.
     /// - Parameter skipsCaller: the default of SKIPME.
     package init(_ call: Call, skipsCaller: Bool) throws(ParsingError) {
-        let (words, caller) = (call.arguments, call.session.id)
+        let (words, caller) = (call.arguments, call.callerID)
         var conditions: [String: Condition] = [:]
         if skipsCaller { conditions["SKIPME"] = { $0.id != caller } }
         var identifiers: [String: Set<Int64>] = [:]
@@ -41,8 +41,7 @@ package struct ClientFilter: Sendable {
                 position += 1
             }
         }
-        // On the gateway, the remote sessions of a client would look like further connections.
-        if call.session.isRouted { conditions["GUEST"] = { $0.remote == nil } }
+        conditions["VISIBLE"] = Client.visibility(to: call.session)
         self.conditions = Array(conditions.values)
     }
 
@@ -65,7 +64,7 @@ package struct ClientFilter: Sendable {
     }
 
     private static func condition(_ option: String, _ value: Bytes, _ call: Call) throws(ParsingError) -> Condition {
-        let (now, caller) = (call.executor.now, call.session.id)
+        let (now, caller) = (call.executor.now, call.callerID)
         switch option {
         case "SKIPME":
             guard value.isWord("yes") || value.isWord("no") else { throw .syntax }
@@ -184,4 +183,9 @@ extension ClientFilter {
             "[NOT-IP <not-ip@9.0.0>]",
         ]
     }
+}
+
+extension Call {
+    /// See `Client.callerID`.
+    package var callerID: Int64 { (session as? Client)?.callerID ?? session.id }
 }

@@ -75,7 +75,8 @@ package final class Node: @unchecked Sendable {
     /// The highest used memory that a `MemoryReport` has seen.
     package let peakMemory = Atomic<Int>(0)
 
-    private let lastClientID = Atomic<Int64>(0)
+    private let lastClientID: Atomic<Int64>
+    package let memberCounters = MemberCounters()
     private let clientCount = Atomic<Int>(0)
     private let lastWorker = Atomic<Int>(0)
 
@@ -90,6 +91,10 @@ package final class Node: @unchecked Sendable {
         self.configuration = ConfigurationStore(configuration)
         (configurationPath, self.log, self.host) = (path, log, host)
         runID = randomID()
+        // Where a gateway can list the clients of all nodes, their ids begin far apart. A double holds them exactly.
+        let hasGateway =
+            configuration.isBusAuthenticated || configuration.gateway.port + configuration.tls.gatewayPort > 0
+        lastClientID = Atomic(configuration.isClusterEnabled && hasGateway ? .random(in: 1 << 32..<1 << 52) : 0)
         makeGatewayTable = gatewayTable ?? { table }
         busSecrets = Mutex(ClusterSecrets(configuration))
 

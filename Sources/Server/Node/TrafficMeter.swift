@@ -40,8 +40,8 @@ package struct TrafficMeter {
     }
 
     /// - Parameter commandCount: all commands that the worker has run.
-    mutating func updateRates(commandCount: Int64, at milliseconds: Int64) {
-        rates.note(commands: commandCount, counters, at: milliseconds)
+    mutating func updateRates(commandCount: Int64, share: Int64 = 0, at milliseconds: Int64) {
+        rates.note(commands: commandCount, share: share, counters, at: milliseconds)
     }
 }
 

@@ -359,7 +359,9 @@ extension Worker {
         client.isMonitor = true
         client.obstacles.insert(.onlyListens)
         let address = client.sessionAddress
-        core.conditions.change { $0.monitors.append(address) }
+        let seesCluster = client.isRemote || client.isRouted && gateway?.showsCluster == true
+        core.conditions.change { $0.monitors.append((address, seesCluster ? .share : .node)) }
+        if seesCluster { client.forwarder?.setMonitoring(true) }
     }
 
     package func removeMonitor(_ client: Client) {
@@ -367,7 +369,8 @@ extension Worker {
         client.isMonitor = false
         client.obstacles.remove(.onlyListens)
         let address = client.sessionAddress
-        core.conditions.change { $0.monitors.removeAll { $0 == address } }
+        core.conditions.change { $0.monitors.removeAll { $0.address == address } }
+        client.forwarder?.setMonitoring(false)
     }
 }
 

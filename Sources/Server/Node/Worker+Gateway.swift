@@ -14,7 +14,7 @@ internal import Synchronization
 
 extension Worker {
     /// Creates the gateway at its first use, so that it costs nothing on other nodes.
-    func needGateway() -> Gateway {
+    package func needGateway() -> Gateway {
         if let gateway { return gateway }
         let gateway = Gateway(executor, host: self, seed: .random(in: 0 ... .max))
         gateway.settings = configuration.gateway
@@ -128,6 +128,8 @@ extension Worker: GatewayHost {
         let client = Client.of(session)
         var profile = ClientProfile(peer: client.peer, local: client.local)
         profile.name = client.name
+        profile.clientID = client.callerID
+        profile.usesTLS = client.view.usesTLS
         profile.database = client.database
         profile.version = client.version
         profile.isNoTouch = client.isNoTouch

@@ -103,7 +103,11 @@ extension Worker {
         if housekeeping.isMeasurementDue { measureMemory() }
         checkClientMemory()
         updateCensus()
-        traffic.updateRates(commandCount: executor.statistics.total, at: executor.now)
+        traffic.updateRates(
+            commandCount: executor.statistics.total(in: .node),
+            share: executor.statistics.total(in: .share),
+            at: executor.now
+        )
     }
 
     // MARK: Partitions

@@ -215,9 +215,9 @@ extension Worker {
         )
     }
 
-    /// Sends bytes that are not a reply, such as MONITOR's lines.
+    /// Sends a line of MONITOR, unless the client has ended that meanwhile.
     func deliver(_ bytes: [UInt8], to id: Int64) {
-        guard let client = clients[id] else { return }
+        guard let client = clients[id], client.isMonitor else { return }
         bytes.withBytes { client.keep($0) }
         flush(client)
     }

@@ -4,7 +4,7 @@ public import ApusCluster
 package import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
-internal import Synchronization
+package import Synchronization
 
 /// Thread: any. Its lock is taken after those of partitions. A prepared transaction begins and ends while the
 /// partitions of its keys are locked, except on a replica and in a loading.
@@ -54,6 +54,8 @@ public final class TransactionTable: Sendable {
     /// The commands take their fast path again after so many ticks without a transaction.
     static let idleTickLimit = 5
 
+    /// The transactions that the gateways of this node drive now.
+    package let drivenCount = Atomic<Int>(0)
     let state: Mutex<State>
     private let active = Atomic<Bool>(false)
     let context: KeyGuardContext
