@@ -14,6 +14,10 @@ package import ApusTransactions
 package final class Gateway {
     /// The tokens of links have this bit, which no address of a client has.
     package static let tokenBit: Poller.Token = 1 << 63
+    /// After so long without work, the links rarely send pings, so that their number does not cost an idle node.
+    private static let idleMilliseconds: Int64 = 10_000
+    /// The next work then waits up to so long for the links to answer. A write to a dead owner would have an unknown outcome.
+    private static let probeMilliseconds: Int64 = 250
 
     @safe unowned(unsafe) let host: any GatewayHost
     let executor: Executor
@@ -52,6 +56,9 @@ package final class Gateway {
     private var spareBatches: [Batch] = []
     /// Whether a link has opened or the members have changed, so that feeds may be missing somewhere.
     private var haveLinksChanged = false
+    private(set) var isIdle = false
+    private var workTime: Int64?
+    private var probeEnd: Int64?
 
     /// - Parameter seed: a number that no other worker of any run has.
     package init(_ executor: Executor, host: any GatewayHost, seed: UInt64) {
@@ -237,12 +244,7 @@ package final class Gateway {
         for link in active.outgoing where link.multiplexer?.hasWork == true { link.receive() }
         if exchange(&haveLinksChanged, with: false) { connectFeeds() }
         while let timer = timers.first, timer.time <= now { timer.forwarder.timerDidFire() }
-        var index = 0
-        while index < alerted.count {
-            alerted[index].advance()
-            index += 1
-        }
-        alerted.removeAll(keepingCapacity: true)
+        if !alerted.isEmpty, !awaitsProbes() { advanceAlerted() }
         for link in active.outgoing {
             link.flush()
             link.isActive = link.multiplexer?.isAtRest == false
@@ -256,6 +258,25 @@ package final class Gateway {
         active.incoming.removeAll { !$0.isActive }
     }
 
+    private func advanceAlerted() {
+        var index = 0
+        while index < alerted.count {
+            alerted[index].advance()
+            index += 1
+        }
+        alerted.removeAll(keepingCapacity: true)
+    }
+
+    private func awaitsProbes() -> Bool {
+        workTime = now
+        if exchange(&isIdle, with: false) {
+            probeEnd = now + Self.probeMilliseconds
+            for link in links.outgoing { link.probe() }
+        }
+        if let probeEnd, now >= probeEnd || !links.outgoing.contains(where: \.isProbed) { self.probeEnd = nil }
+        return probeEnd != nil
+    }
+
     private func connectFeeds() {
         if subscriptions != nil { changeSubscriptions { $0.linksDidChange() } }
         for forwarder in forwarders.filter({ $0.value.feeds != nil }).valuesByKey { forwarder.feeds?.linksDidChange() }
@@ -263,16 +284,20 @@ package final class Gateway {
 
     /// Whether `continueWork` can do more without an event.
     package var hasWork: Bool {
-        !alerted.isEmpty || haveLinksChanged || active.outgoing.contains { $0.multiplexer?.hasWork == true }
+        !alerted.isEmpty && (probeEnd == nil || !links.outgoing.contains(where: \.isProbed)) || haveLinksChanged
+            || active.outgoing.contains { $0.multiplexer?.hasWork == true }
             || active.incoming.contains { $0.multiplexer.hasWork }
     }
 
     /// When `continueWork` must be called again, in steady milliseconds.
-    package var nextTime: Int64 { timers.first?.time ?? .max }
+    package var nextTime: Int64 { min(timers.first?.time ?? .max, probeEnd ?? .max) }
 
     /// Called about ten times per second.
     package func tick() {
         coordination.tick()
+        // Subscribers and caches must soon learn of a dead link.
+        isIdle =
+            now - (workTime ?? now) > Self.idleMilliseconds && subscriptions?.isEmpty != false && !executor.hasListeners
         for link in links.outgoing { link.tick() }
         for link in links.incoming { link.tick() }
         if links.incoming.contains(where: \.isClosed) { listLinks() }

@@ -6,7 +6,7 @@ import Testing
 
 @Suite struct `An incident log` {
     private func entry(_ number: Int64) -> CommandLog.Entry {
-        CommandLog.Entry(number: number, unixSeconds: 0, amount: 1, arguments: [], address: "", clientName: [])
+        CommandLog.Entry(number: number, unixMicroseconds: 0, amount: 1, arguments: [], address: "", clientName: [])
     }
 
     @Test func `keeps the newest entries of each kind apart`() {

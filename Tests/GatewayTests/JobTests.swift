@@ -24,6 +24,19 @@ import Testing
         #expect(cluster.say("DEL a b c", "DBSIZE") == ":2 :1")
     }
 
+    @Test func `sends no write to an owner that has stopped during an idle time`() {
+        let client = cluster[0].connect()
+        client.send(["GET a"])
+        cluster.run(milliseconds: 12_000)
+        cluster.stopped = [2]
+        cluster.run(milliseconds: 2000)
+        client.send(["INCR a"])
+        cluster.run(milliseconds: 1000)
+        cluster.breakLinks()
+        cluster.stopped = []
+        #expect(cluster.replies(to: client) == "$-1 :1")
+    }
+
     @Test func `scans all shards`() {
         #expect(cluster.say("MSET a 1 b 2 c 3", "SCAN 0") == "+OK *2 $1 0 *3 $1 b $1 c $1 a")
     }

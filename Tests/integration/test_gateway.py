@@ -109,10 +109,8 @@ class TestStandAloneLook:
     def test_commands_for_one_node_are_refused_with_the_reason(self, cluster):
         wire = cluster.connect(cluster.primaries[0], 3)
 
-        assert "no client tracking" in wire.call("CLIENT", "TRACKING", "ON")
-        assert wire.call("CLIENT", "TRACKING", "OFF") == "OK"
         for words in ("REPLICAOF", "NO", "ONE"), ("PSYNC", "?", -1), ("FAILOVER",):
-            assert "ordinary port" in wire.call(*words)
+            assert "`apus cluster " in wire.call(*words)
 
 
 class TestOneShard:

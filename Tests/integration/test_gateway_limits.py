@@ -118,7 +118,8 @@ class TestObservation:
         assert [[b"INCR", b"{a}"], address.encode(), b"real"] in entries
         (guest,) = guests(owner, "real")
         assert f" addr={address} " in guest and " flags=g " in guest
-        assert guests(owner.gateway, "real") == []
+        (client,) = guests(owner.gateway, "real")
+        assert " flags=N " in client
         wire.close()
         wait_for_value([], lambda: guests(owner, "real"))
 

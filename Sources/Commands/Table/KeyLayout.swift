@@ -3,15 +3,16 @@
 public import ApusProtocol
 
 /// The places of the keys in a request of a command that can be split.
+/// Inlinable, because unspecialized, its generic functions take a fifth of the time of a split MGET.
 public struct KeyLayout {
     public let first: Int
     public let count: Int
     /// The number of words that belong to a key and follow each other, such as 2 in MSET.
     public let step: Int
     /// The position of the number of keys, as in LMPOP.
-    private let countPosition: Int?
+    @usableFromInline let countPosition: Int?
     /// Whether a second list has a word for each key, as the ids of XREAD.
-    private let isPaired: Bool
+    @usableFromInline let isPaired: Bool
 
     /// Nil if the request names no keys.
     public init?(_ command: Command, _ arguments: Arguments) {
@@ -45,7 +46,7 @@ public struct KeyLayout {
     public func position(ofKey number: Int) -> Int { first + number * step }
 
     /// Calls `visit` with the positions of the words of a request that has only the keys with these numbers.
-    @inline(__always)
+    @inlinable @inline(__always)
     public func forEachPosition(of keys: some Collection<Int>, wordCount: Int, _ visit: (Int) -> Void) {
         for position in 0..<first { visit(position) }
         for key in keys {
@@ -67,7 +68,7 @@ public struct KeyLayout {
     }
 
     /// Writes a request that has only the keys with these numbers.
-    @inline(__always)
+    @inlinable @inline(__always)
     public func write(_ arguments: Arguments, keys: some Collection<Int>, to output: ReplyBuffer) {
         var wordCount = 0
         forEachPosition(of: keys, wordCount: arguments.count) { _ in wordCount += 1 }

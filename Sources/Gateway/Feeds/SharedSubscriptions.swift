@@ -23,6 +23,8 @@ final class SharedSubscriptions: GatewayJob {
     private var waiting: [Int64: Forwarder] = [:]
     private var retryTime: Int64 = 0
 
+    var isEmpty: Bool { counts.isEmpty }
+
     func change(_ topic: Topic, isOn: Bool) {
         let count = counts[topic, default: 0] + (isOn ? 1 : -1)
         counts[topic] = count > 0 ? count : nil

@@ -8,7 +8,7 @@ internal import ApusSystem
 
 /// Thread: the worker's.
 final class IncomingLink {
-    /// The entry node sends a ping each second. Without them, its remote sessions must not stay forever.
+    /// The entry node sends pings. Without them, its remote sessions must not stay forever.
     private static let silenceMilliseconds: Int64 = 60_000
     /// After a change of the secret, the entry node has so long to finish its requests and to connect again.
     private static let graceMilliseconds: Int64 = 3000

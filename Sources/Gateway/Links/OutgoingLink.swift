@@ -20,6 +20,7 @@ final class OutgoingLink {
     /// A link that has been quiet for so long gets a ping. If that has no answer for as long again, the link is silent.
     private static let quietMilliseconds: Int64 = 500
     private static let longestPingPause: Int64 = 1000
+    private static let idlePingPause: Int64 = 10_000
     private static let openingMilliseconds: Int64 = 5000
     /// A silent link ends after `gateway-timeout`, but not before this time.
     private static let leastSilenceMilliseconds: Int64 = 10_000
@@ -36,6 +37,8 @@ final class OutgoingLink {
     private(set) var hasFailed = false
     /// Whether the node has had slots, and has lost all of them.
     var isReplaced = false
+    /// Whether it has not answered since `probe`. It takes no requests meanwhile.
+    private(set) var isProbed = false
     /// Whether the gateway visits it in each turn.
     var isActive = false
     /// That of the owner, while the link is open.
@@ -86,7 +89,9 @@ final class OutgoingLink {
 
     var isOpen: Bool { if case .open = state { true } else { false } }
     /// A retiring link pauses for one tick in ten. So it runs dry, but a long command does not stop the others.
-    var takesRequests: Bool { isOpen && !isSilent && (retiringTickCount == 0 || retiringTickCount % 10 != 1) }
+    var takesRequests: Bool {
+        isOpen && !isSilent && !isProbed && (retiringTickCount == 0 || retiringTickCount % 10 != 1)
+    }
     var leadsToPrimary: Bool { gateway.topology.isPrimary(node) }
     /// The age of the present attempt to connect.
     var openingMilliseconds: Int64? { if case .opening(_, let since) = state { gateway.now - since } else { nil } }
@@ -149,7 +154,7 @@ final class OutgoingLink {
         refusalCount = 0
         greeting = nil
         pingedAt = nil
-        isSilent = false
+        (isSilent, isProbed) = (false, false)
         retiringTickCount = 0
         for stream in exchange(&streams, with: [:]).valuesByKey { stream.didEnd(.lost(reason: problem)) }
     }
@@ -214,7 +219,8 @@ final class OutgoingLink {
     private func handle(_ frame: Frame, ending: inout String?) {
         heardAt = gateway.now
         pingedAt = nil
-        if exchange(&isSilent, with: false) { gateway.linkDidOpen() }
+        if isSilent || isProbed { gateway.linkDidOpen() }
+        (isSilent, isProbed) = (false, false)
         switch frame.kind {
         case .data: streams[frame.stream]?.receive(frame.payload)
         case .invalidate, .track, .lostTarget: streams[frame.stream]?.receive(frame)
@@ -250,6 +256,13 @@ final class OutgoingLink {
 
     // MARK: Time
 
+    /// Asks the owner for a sign of life, after a time with rare pings.
+    func probe() {
+        guard case .open(let multiplexer) = state, multiplexer.link != nil, !isSilent else { return }
+        (isProbed, pingedAt) = (true, pingedAt ?? gateway.now)
+        multiplexer.send(.ping)
+    }
+
     /// Called about ten times per second.
     func tick() {
         switch state {
@@ -274,6 +287,7 @@ final class OutgoingLink {
 
     private func watchForSilence(on multiplexer: Multiplexer) {
         guard pingedAt != nil else {
+            guard !gateway.isIdle || gateway.now - heardAt >= Self.idlePingPause else { return }
             // The owner must hear of this node, too, even if it sends messages all the time.
             guard gateway.now - heardAt >= Self.quietMilliseconds || gateway.now >= nextPingTime else { return }
             pingedAt = gateway.now

@@ -96,7 +96,7 @@ package final class RemoteSession: StreamEnd {
     func detach() -> Session? {
         invalidateTarget(.all)
         link = nil
-        router = nil
+        router.take()?.remote = nil
         return session.take()
     }
 

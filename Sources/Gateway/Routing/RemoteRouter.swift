@@ -18,7 +18,8 @@ final class RemoteRouter: SessionRouter {
             }
         }
     }
-    weak var remote: RemoteSession?
+    /// Nil after its end. A weak reference would slow down each use of the remote session.
+    @safe unowned(unsafe) var remote: RemoteSession?
 
     @safe private unowned(unsafe) let session: Session
     private let shard: ShardAccess

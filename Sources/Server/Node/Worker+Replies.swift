@@ -215,9 +215,9 @@ extension Worker {
         )
     }
 
-    /// Sends a line of MONITOR, unless the client has ended that meanwhile.
+    /// Sends bytes that are not a reply, such as MONITOR's lines.
     func deliver(_ bytes: [UInt8], to id: Int64) {
-        guard let client = clients[id], client.isMonitor else { return }
+        guard let client = clients[id] else { return }
         bytes.withBytes { client.keep($0) }
         flush(client)
     }

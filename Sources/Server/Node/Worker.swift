@@ -156,7 +156,9 @@ package final class Worker: @unchecked Sendable {
     }
 
     private func handle(_ message: Message) {
-        if case .deliver(let bytes, let id) = message { deliver(bytes, to: id) } else { executor.handle(message) }
+        guard case .deliver(let bytes, let id) = message else { return executor.handle(message) }
+        // The client may have sent RESET meanwhile.
+        if clients[id]?.isMonitor == true { deliver(bytes, to: id) }
     }
 
     private var haveConditionsChanged: Bool {
