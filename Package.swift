@@ -47,7 +47,7 @@ let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .rele
 /// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
-    ["CSystem", "CProcess", "CKernels", "CLua", "COpenSSL", "CHTTP", "CPages", "CRE2", "CText"].contains(folder)
+    folder.hasPrefix("C") && folder.dropFirst().first?.isUppercase == true
         ? "CApus" + folder.dropFirst() : "Apus" + folder
 }
 
@@ -95,6 +95,8 @@ let package = Package(
         cFloor("CLua", linking: ":libluajit-5.1.a"),
         .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
         cFloor("CHTTP"),
+        cFloor("CCurl"),
+        .systemLibrary(name: module("CZstd"), path: "Sources/CZstd"),
         cFloor("CRE2", linking: ":libre2.a"),
         cFloor("CText", linking: ":libstemmer.a", ":libutf8proc.a"),
         cFloor("CKernels", linking: ":libxxhash.a"),
@@ -122,6 +124,11 @@ let package = Package(
         floor("Features", on: belowEngine + features + ["COpenSSL", "Engine", "Search", "Sketches", "TimeSeries"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
+        floor(
+            "Archive",
+            on: ["CCurl", "COpenSSL", "CZstd", "Protocol", "Cluster", "Configuration", "System"],
+            settings: small
+        ),
         floor("Storage", on: belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link"]),
         floor("Gateway", on: belowEngine + ["Engine", "Transactions", "System", "Link"]),
         floor("Server", on: belowServer),
@@ -212,6 +219,7 @@ let package = Package(
             "System",
             "Transactions"
         ),
+        tests(of: "Archive", with: "Cluster", "Protocol", "System"),
         tests(of: "Link", with: "Cluster", "Protocol", "System"),
         tests(of: "Server", with: "NodeCommands", "Metrics", "Storage", "System", "Engine"),
     ]

@@ -23,7 +23,7 @@ libraries_of() {
 loaded_libraries() {
     local folder
     folder=/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)
-    sed -n "s|^#define LOADED_LIBRARY \"\(.*\)\"|$folder/\1|p" Sources/CHTTP/CHTTP.c
+    sed -n "s|^#define LOADED_LIBRARY \"\(.*\)\"|$folder/\1|p" Sources/CHTTP/CHTTP.c Sources/CCurl/CCurl.c
     sed -n "s|.* let loadedLibrary = \"\(.*\)\"|$folder/\1|p" Sources/Search/Shapes/Geometry.swift
 }
 

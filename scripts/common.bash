@@ -36,7 +36,7 @@ need_swift() {
 # Installs the C libraries that the server is built with.
 need_libraries() {
     need_packages libgeos-c1v5 libjemalloc-dev libluajit-5.1-dev liblz4-dev libmicrohttpd-dev libre2-dev libssl-dev \
-        libstemmer-dev libutf8proc-dev libxxhash-dev
+        libstemmer-dev libutf8proc-dev libxxhash-dev libzstd-dev libcurl4-openssl-dev
 }
 
 need_packing_tools() { need_packages binutils busybox dpkg-dev jq patchelf redis-tools umoci; }

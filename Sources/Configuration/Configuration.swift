@@ -168,6 +168,7 @@ public struct Configuration: Sendable {
     public var autopilot = AutopilotOptions()
     public var singleShard = SingleShardOptions()
     public var gateway = GatewaySettings()
+    public var archive = ArchiveSettings()
     public var typeDefaults = TypeDefaults()
     public var search = SearchDirectives()
     public var clusterSecretFile = ""

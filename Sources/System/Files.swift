@@ -193,3 +193,30 @@ package enum Files {
         }
     }
 }
+
+extension Files {
+    /// Also creates the folders above it.
+    package static func makeFolders(_ path: String) throws(SystemError) {
+        guard !isFolder(path) else { return }
+        if let slash = path.lastIndex(of: "/"), slash > path.startIndex { try makeFolders(String(path[..<slash])) }
+        try makeFolder(path)
+    }
+
+    /// Leaves out hidden names. A folder that does not exist has none.
+    package static func forEachName(in path: String, _ visit: (String) -> Void) throws(SystemError) {
+        guard let folder = unsafe opendir(path) else {
+            if errno == ENOENT { return }
+            throw SystemError("list \(path)")
+        }
+        defer { unsafe closedir(folder) }
+        errno = 0
+        while let entry = unsafe readdir(folder) {
+            let start = unsafe UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
+            if case let name = unsafe String(cString: start.assumingMemoryBound(to: CChar.self)), !name.hasPrefix(".") {
+                visit(name)
+            }
+            errno = 0
+        }
+        guard errno == 0 else { throw SystemError("list \(path)") }
+    }
+}

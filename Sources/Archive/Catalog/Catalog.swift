@@ -1,0 +1,168 @@
+// Knows which times an archive can restore, and from which objects.
+
+internal import ApusCluster
+internal import ApusProtocol
+
+/// The way to a state of one shard: a base, and the log after it, through the ancestors of its timeline.
+package struct Route: Sendable {
+    package struct Leg: Sendable {
+        package let timeline: ArchivedTimeline
+        package let run: ArchivedTimeline.Run
+        package let offsets: ClosedRange<Int64>
+    }
+
+    package let base: ArchivedTimeline.Base
+    package var legs: [Leg]
+}
+
+package struct Catalog: Sendable {
+    /// A time in a shorter gap is restored as the moment before it. The hand-over of a slot can leave such a gap.
+    package static let toleranceMilliseconds: Int64 = 100
+
+    /// The times at which a run gives the state of its shard.
+    struct Coverage {
+        let timeline: TimelineID
+        let run: ArchivedTimeline.Run
+        let times: Range<Int64>
+    }
+
+    package let timelines: [TimelineID: ArchivedTimeline]
+    private(set) var coverages: [Coverage] = []
+    /// The logical times that have a `Cut`, in ascending order.
+    private(set) var cutTimes: [Range<Int64>] = []
+
+    init(_ all: [ArchivedTimeline]) {
+        timelines = Dictionary(
+            uniqueKeysWithValues: all.map { timeline in
+                var timeline = timeline
+                timeline.complete()
+                return (timeline.id, timeline)
+            }
+        )
+        coverages = timelines.values.sorted { $0.id < $1.id }.flatMap(coverages)
+        let changes = timelines.values.flatMap { timeline in
+            timeline.notes.indices.flatMap {
+                [
+                    timeline.notes[$0].time, timeline.notes[$0].time + Self.toleranceMilliseconds,
+                    timeline.end(ofNote: $0),
+                ]
+            } + [timeline.lastTime]
+        }
+        let bounds = Set(changes + coverages.flatMap { [$0.times.lowerBound, $0.times.upperBound] }).sorted()
+        cutTimes = zip(bounds, bounds.dropFirst()).filter { holders(at: $0.0) != nil }.map { $0..<$1 }.joined(across: 0)
+    }
+
+    /// The logical times that can be restored, in ascending order.
+    package var windows: [Range<Int64>] { cutTimes.joined(across: Self.toleranceMilliseconds) }
+
+    /// The last logical time of which any shard has uploaded its log.
+    package var lastTime: Int64 { timelines.values.map(\.lastTime).max() ?? 0 }
+
+    /// Whether a shard has uploaded log after the last window that cannot be used, because something before it is missing.
+    package var endsWithHole: Bool {
+        let end = cutTimes.last?.upperBound ?? 0
+        return timelines.values.contains { timeline in
+            let last = timeline.lastTime - 1
+            guard last >= end else { return false }
+            guard let note = timeline.note(at: last) else { return true }
+            return !note.claim.isEmpty && !coverages.contains { $0.timeline == timeline.id && $0.run.time > last }
+        }
+    }
+
+    /// Returns the time before which no object is needed to restore `horizon` and all later times, nor the newest one.
+    package func oldestNeededTime(for horizon: Int64) -> Int64? {
+        guard let newest = cutTimes.last?.upperBound else { return nil }
+        let horizon = min(horizon, newest - 1)
+        return coverages.filter { $0.times.upperBound > horizon }.compactMap {
+            route(to: $0, at: max(horizon, $0.times.lowerBound))?.base.time
+        }.min().map { min($0, horizon) }
+    }
+
+    // MARK: Wall clocks
+
+    /// The median of the wall clocks of the primaries, so that one wrong clock does not count.
+    package func wallTime(at time: Int64) -> Int64 {
+        func distance(_ times: Range<Int64>) -> Int64 { max(0, times.lowerBound - time, time - times.upperBound + 1) }
+        let least = coverages.map { distance($0.times) }.min()
+        let nearest = coverages.filter { distance($0.times) == least }.compactMap { timelines[$0.timeline] }
+        let owners = nearest.filter { $0.note(at: time)?.claim.isEmpty == false }
+        let times = (owners.isEmpty ? nearest : owners).compactMap { $0.wallTime(at: time) }.sorted()
+        return times.isEmpty ? time : times[(times.count - 1) / 2]
+    }
+
+    /// Returns the last logical time at which the wall clocks were not past `wall`; nil if it is in no window.
+    package func time(atWall wall: Int64) -> Int64? {
+        guard
+            let window = windows.last(where: {
+                wallTime(at: $0.lowerBound) <= wall && wall <= wallTime(at: $0.upperBound - 1)
+            })
+        else { return nil }
+        return window.lowerBound + Int64(max(1, window.countOfFirst { wallTime(at: $0) <= wall })) - 1
+    }
+
+    // MARK: Routes
+
+    func route(to coverage: Coverage, at time: Int64) -> Route? {
+        timelines[coverage.timeline].flatMap {
+            route(on: $0, coverage.run, upTo: coverage.run.offsets.upperBound, at: time)
+        }
+    }
+
+    private func route(on timeline: ArchivedTimeline, _ run: ArchivedTimeline.Run, upTo end: Int64, at time: Int64)
+        -> Route?
+    {
+        var (timeline, run, end, time, legs) = (timeline, run, end, time, [Route.Leg]())
+        while legs.count < timelines.count {
+            if let base = timeline.bases.last(where: {
+                $0.time <= time && (run.offsets.lowerBound...end).contains($0.offset)
+            }) {
+                return Route(
+                    base: base,
+                    legs: [Route.Leg(timeline: timeline, run: run, offsets: base.offset...end)] + legs.reversed()
+                )
+            }
+            guard let origin = timeline.origin, (run.offsets.lowerBound...end).contains(origin.offset),
+                let parent = timelines[origin.parent],
+                let earlier = parent.runs.first(where: { $0.offsets.contains(origin.offset) })
+            else { return nil }
+            legs.append(Route.Leg(timeline: timeline, run: run, offsets: origin.offset...end))
+            (timeline, run, end, time) = (parent, earlier, origin.offset, .max)
+        }
+        return nil
+    }
+
+    private func coverages(of timeline: ArchivedTimeline) -> [Coverage] {
+        guard let origin = timeline.origin else { return [] }
+        // A replaced primary that restarts may begin a timeline, too, but has an older epoch.
+        let successor = timelines.values.compactMap(\.notes.first).filter {
+            $0.origin.predecessor == timeline.id && !$0.claim.isEmpty
+        }
+        .max { ($0.claim.epoch, $1.origin.time) < ($1.claim.epoch, $0.origin.time) }?.origin
+        return timeline.runs.compactMap { run in
+            let starts = [origin.time] + timeline.bases.map(\.time)
+            guard
+                let start = starts.first(where: {
+                    route(on: timeline, run, upTo: run.offsets.upperBound, at: $0) != nil
+                })
+            else { return nil }
+            var end = min(run.time, successor?.time ?? .max)
+            // While a shard has no primary, it keeps its last state.
+            if let successor, run.offsets == timeline.runs.last?.offsets,
+                run.offsets.upperBound >= successor.predecessorEnd
+            {
+                end = successor.time
+            }
+            return start < end ? Coverage(timeline: timeline.id, run: run, times: start..<end) : nil
+        }
+    }
+}
+
+extension [Range<Int64>] {
+    /// Joins ascending ranges that are at most `gap` apart.
+    fileprivate func joined(across gap: Int64) -> Self {
+        reduce(into: []) { joined, next in
+            let isNear = joined.last.map { next.lowerBound - $0.upperBound <= gap } == true
+            joined.append(isNear ? joined.removeLast().lowerBound..<next.upperBound : next)
+        }
+    }
+}

@@ -1,0 +1,6 @@
+// Zstandard for Swift, with the trainer of dictionaries.
+
+#pragma once
+
+#include <zdict.h>
+#include <zstd.h>

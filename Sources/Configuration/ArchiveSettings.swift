@@ -1,0 +1,107 @@
+// The directives of the archive, which keeps a continuous backup.
+
+public struct ArchiveSettings: Equatable, Sendable {
+    public var url = ""
+    public var endpoint = ""
+    public var region = ""
+    public var credentialsFile = ""
+    public var encryptionKeyFile = ""
+    public var spoolFolder = "archive-spool"
+    public var spoolByteLimit = 1 << 30
+    var interval = "5"
+    var retention = "7d"
+
+    public init() {}
+
+    public var intervalMilliseconds: Int64 { Self.milliseconds(interval) ?? 0 }
+    public var retentionMilliseconds: Int64 { Self.milliseconds(retention) ?? 0 }
+
+    /// Reads a number of seconds, or a number with the unit `ms`, `s`, `m`, `h` or `d`.
+    static func milliseconds(_ text: String) -> Int64? {
+        let units: [String: Int64] = ["ms": 1, "": 1000, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
+        let digits = text.prefix(while: \.isNumber)
+        guard let count = UInt32(digits), let unit = units[text[digits.endIndex...].lowercased()] else { return nil }
+        return Int64(count) * unit
+    }
+}
+
+/// The place that `archive-url` names.
+public enum ArchiveLocation: Equatable, Sendable {
+    case folder(String)
+    /// The prefix is empty or ends with a slash.
+    case bucket(String, prefix: String)
+
+    public static let syntax = "an archive is file:///folder or s3://bucket/prefix"
+
+    public init?(_ url: String) {
+        if url.hasPrefix("file:///"), url.count > "file:///".count {
+            self = .folder(String(url.dropFirst("file://".count)))
+            return
+        }
+        let parts = url.dropFirst("s3://".count).split(separator: "/")
+        guard url.hasPrefix("s3://"), !url.hasPrefix("s3:///"), let bucket = parts.first, !parts.contains("."),
+            !parts.contains(".."),
+            bucket.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "-._".contains($0)) }), !url.contains("?")
+        else { return nil }
+        self = .bucket(String(bucket), prefix: parts.dropFirst().map { $0 + "/" }.joined())
+    }
+
+    /// Returns why a text is no endpoint of S3; nil if it is one, or is empty.
+    public static func fault(ofEndpoint text: String) -> String? {
+        let isURL = (text.hasPrefix("http://") || text.hasPrefix("https://")) && !text.contains { "@?# ".contains($0) }
+        return text.isEmpty || isURL ? nil : "an endpoint is a URL without a password, such as https://s3.example.com"
+    }
+}
+
+extension Directive {
+    static let archive: [Directive] = [
+        Directive(
+            "archive-url",
+            \.archive.url,
+            .text { $0.isEmpty || ArchiveLocation($0) != nil ? nil : ArchiveLocation.syntax },
+            .protected
+        )
+        .meaning(
+            "Where a continuous backup is kept: `file:///folder` or `s3://bucket/prefix`. All nodes of a cluster need the same."
+        ),
+        Directive("archive-endpoint", \.archive.endpoint, .text { ArchiveLocation.fault(ofEndpoint: $0) }, .protected)
+            .meaning("The URL of an S3 store. If it is empty, AWS_ENDPOINT_URL applies, or else that of AWS."),
+        Directive("archive-region", \.archive.region, .text(), .protected)
+            .meaning("The region of the bucket. If it is empty, AWS_REGION applies, or else us-east-1."),
+        Directive("archive-credentials-file", \.archive.credentialsFile, .text(), .protected)
+            .meaning(
+                "A file with `aws_access_key_id` and `aws_secret_access_key`. Without it, the environment has them."
+            ),
+        Directive("archive-encryption-key-file", \.archive.encryptionKeyFile, .text(), .protected)
+            .meaning("A file whose first line is the key that encrypts the archive. Further lines are former keys."),
+        Directive(
+            "archive-interval",
+            \.archive.interval,
+            .text { text in
+                (100...3_600_000).contains(ArchiveSettings.milliseconds(text) ?? 0)
+                    ? nil : "argument must be seconds, or a duration from 100ms to 1h"
+            }
+        )
+        .meaning("The time between two uploads of the log, in seconds or with a unit such as `500ms`."),
+        Directive(
+            "archive-retention",
+            \.archive.retention,
+            .text { text in
+                ArchiveSettings.milliseconds(text) != nil
+                    ? nil : "argument must be seconds, or a duration such as 36h or 7d"
+            }
+        )
+        .meaning(
+            "How far back the archive must reach, in seconds or with a unit such as `36h`. With 0, nothing is deleted."
+        ),
+        Directive(
+            "archive-spool-dir",
+            \.archive.spoolFolder,
+            .text { $0.isEmpty ? "archive-spool-dir can't be empty" : nil },
+            .immutable
+        )
+        .meaning("The folder in which the log waits for its upload, absolute or within `dir`."),
+        Directive("archive-spool-size", \.archive.spoolByteLimit, .memory((64 << 10)...Int.max))
+            .meaning("The most log that waits there while the store is away. Beyond it, the archive gets a gap."),
+    ]
+}
