@@ -80,7 +80,10 @@ let belowFeatures = ["Protocol", "Keyspace", "Persistence", "Commands"]
 let belowQueries = belowFeatures + ["Cluster", "Engine", "ScatterGather"]
 let features = ["Arrays", "JSON", "VectorSets"]
 let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configuration", "Commands"]
-let belowServer = belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link", "Storage", "Gateway"]
+let belowServer =
+    belowEngine + [
+        "Coordination", "Engine", "Transactions", "System", "Link", "Storage", "Gateway", "Archive", "Archiver",
+    ]
 
 let package = Package(
     name: "apus",
@@ -131,6 +134,7 @@ let package = Package(
         ),
         floor("Storage", on: belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link"]),
         floor("Gateway", on: belowEngine + ["Engine", "Transactions", "System", "Link"]),
+        floor("Archiver", on: belowEngine + ["Archive", "Engine", "Storage", "System"], settings: small),
         floor("Server", on: belowServer),
         floor("Metrics", on: belowServer + ["Server"]),
         floor("NodeCommands", on: belowServer + ["Features", "Server", "Metrics"], settings: small),

@@ -121,7 +121,13 @@ extension ClusterStatus {
             "Errors: \(errorCount). Warnings: \(findings.count - errorCount). `apus cluster check` explains them."
         let errors = findings.filter(\.isError).prefix(5).map(\.text)
         let table = Figures.table([header] + rows, numbers: 5...10)
-        return [summary + unknown, ""] + table + (findings.isEmpty ? [] : [""] + errors + [hint])
+        let restorable = archive.map { archive in
+            archive.ageSeconds.map {
+                "Archive: the newest time that can be restored is \(Figures.duration(seconds: $0)) old"
+            } ?? "Archive: the newest time that can be restored is not known"
+        }
+        return [summary + unknown, restorable, ""].compactMap(\.self) + table
+            + (findings.isEmpty ? [] : [""] + errors + [hint])
     }
 }
 

@@ -1,9 +1,9 @@
-// Gives the state machine its services, `Autopilot` and `Sharing`, and passes the requests of other floors to them.
+// Gives the state machine its services, such as `Autopilot`, and passes the requests of other floors to them.
 
 public import ApusCluster
 
 extension ClusterState {
-    private static var allServices: [any ClusterService] { [Autopilot(), Sharing()] }
+    private static var allServices: [any ClusterService] { [Autopilot(), Sharing(), Timekeeping()] }
 
     /// A node that starts for the first time, with a random id.
     public init(configuration: ClusterConfiguration, random: SeededGenerator, at now: Instant) {
@@ -42,6 +42,15 @@ extension ClusterState {
     public mutating func noteCosts(_ costs: SlotCosts, at now: Instant) {
         core.now = now
         withService(Autopilot.self) { $0.orders.continueMove(with: costs, &$1) }
+    }
+
+    // MARK: Logical time
+
+    /// The greatest logical time of the members; nil if none has an archive.
+    public func logicalTime(at now: Instant) -> Int64? { service(Timekeeping.self).time(at: now) }
+
+    public mutating func noteLogicalTime(_ time: Int64, at now: Instant) {
+        withService(Timekeeping.self) { timekeeping, _ in timekeeping.note(time, at: now) }
     }
 
     // MARK: Shared state

@@ -22,6 +22,7 @@ package final class Gateway {
     @safe unowned(unsafe) let host: any GatewayHost
     let executor: Executor
     let transactions: TransactionTable
+    let clock: LinkClock
     package var counters = GatewayCounters()
     package var settings = GatewaySettings() {
         didSet {
@@ -61,7 +62,8 @@ package final class Gateway {
     private var probeEnd: Int64?
 
     /// - Parameter seed: a number that no other worker of any run has.
-    package init(_ executor: Executor, host: any GatewayHost, seed: UInt64) {
+    package init(_ executor: Executor, host: any GatewayHost, clock: LogicalClock, seed: UInt64) {
+        self.clock = LinkClock(clock: clock, host: executor.host)
         self.seed = seed
         coordination = CoordinatorContext(origin: seed)
         self.executor = executor

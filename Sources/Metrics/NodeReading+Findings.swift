@@ -38,6 +38,8 @@ extension NodeReading {
             (.noElectableReplica, cluster?.outlook.lacksCandidate == true),
             (.tooFewVoters, cluster?.outlook.lacksVoters == true),
             (.openBus, isBusOpenToClients),
+            (.failingArchive, archive?.isFailing == true),
+            (.archiveGap, archive?.hasNewGap == true),
         ]
         return claims.filter(\.1).map(\.0)
     }

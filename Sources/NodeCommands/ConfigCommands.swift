@@ -140,6 +140,7 @@ enum ConfigCommands {
         call.executor.core.denials.withLock { $0.counts = [:] }
         call.node.replication.resetStatistics()
         call.node.memberCounters.reset()
+        call.node.archiver.resetStatistics()
         call.askWorkers {
             $0.resetStatistics()
         } _: { _, reply in

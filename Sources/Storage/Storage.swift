@@ -42,6 +42,7 @@ package final class Storage: @unchecked Sendable {
     package private(set) lazy var appendOnlyFile = AppendOnlyFile(self, configuration.current)
     package private(set) lazy var changeLog = ChangeLog(appendOnlyFile, host)
     package let confirmationWaits = ConfirmationWaits()
+    package let logicalClock = LogicalClock()
 
     let isSnapshotRunning = Atomic<Bool>(false)
     /// Wakes the thread that writes the running snapshot.

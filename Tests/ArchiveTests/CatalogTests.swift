@@ -20,7 +20,7 @@ import Testing
     ) -> ArchivedTimeline {
         let start = 10 * (parent?.second ?? seconds.lowerBound)
         func offset(_ second: Int64) -> Int64 { start + 10 * (second - seconds.lowerBound) }
-        var (timeline, origin) = (ArchivedTimeline(id), Origin(offset: start, time: 1000 * seconds.lowerBound))
+        var (timeline, origin) = (ArchivedTimeline(id), TimelineOrigin(offset: start, time: 1000 * seconds.lowerBound))
         if let parent { (origin.parent, origin.predecessor, origin.predecessorEnd) = (parent.id, parent.id, start) }
         timeline.notes = claims.sorted { $0.key < $1.key }.enumerated().map {
             Note(serial: Int64($0 + 1), time: max(origin.time, 1000 * $1.key), origin: origin, claim: $1.value)

@@ -59,7 +59,7 @@ extension SeededGenerator {
         mark.note = Note(
             serial: 1,
             time: 10,
-            origin: Origin(offset: 5, time: 10),
+            origin: TimelineOrigin(offset: 5, time: 10),
             claim: Claim(owning: SlotSet([0, 1, 16383]), epoch: 3)
         )
         let log = [1, 2, 3] + mark.encoded + mark.encoded

@@ -20,7 +20,7 @@ SAMPLES = [
     "GEORADIUS k 0 0 1 m", "GEORADIUS k 0 0 1 m STORE d", "GEORADIUSBYMEMBER k a 1 m STOREDIST d", "GEOSEARCHSTORE d k BYRADIUS 1 m",
 ]
 #: Commands that only Apus has.
-OWN = {"cluster|autopilot", "cluster|drain", "cluster|everywhere", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|transactions", "cluster|relay", "hotkeys|sample", "cluster|unsubscribe-topology", "metrics"}
+OWN = {"cluster|autopilot", "cluster|drain", "cluster|everywhere", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|transactions", "cluster|relay", "cluster|clock", "hotkeys|sample", "cluster|unsubscribe-topology", "metrics"}
 #: Redis and Valkey have these only in Sentinel mode. test_sentinel.py compares their replies.
 OWN |= {"sentinel", *(f"sentinel|{name}" for name in (
     "get-master-addr-by-name", "get-primary-addr-by-name", "master", "primary", "masters", "primaries", "replicas", "slaves",

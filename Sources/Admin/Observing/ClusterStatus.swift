@@ -29,12 +29,19 @@ package struct ClusterStatus: Sendable, Encodable {
     }
 
     /// `ok` if all nodes that answer serve all slots and take writes, else `fail`.
+    package struct Archive: Encodable, Sendable {
+        /// The age of the newest time that can be restored; nil if a shard does not know it.
+        package let ageSeconds: Double?
+    }
+
     package let state: String
     package let coveredSlots: Int
     package let keys: Int
     package let shards: [Shard]
     package let findings: [Finding]
     package let autopilot: AutopilotReport?
+    /// Nil if no primary has an archive.
+    package let archive: Archive?
 
     package init(_ examination: Examination) {
         let (survey, refusing) = (examination.survey, examination.refusing)
@@ -45,6 +52,12 @@ package struct ClusterStatus: Sendable, Encodable {
         keys = survey.keyCount
         findings = examination.findings
         autopilot = examination.autopilot
+        let ages = survey.owners.compactMap {
+            $0.info["archive_age_ms"].isEmpty ? nil : Double($0.info.number("archive_age_ms")) / 1000
+        }
+        archive =
+            survey.owners.contains { $0.info["archive_enabled"] == "1" }
+            ? Archive(ageSeconds: ages.count == survey.owners.count ? ages.max() : nil) : nil
         // A replica whose primary is unknown, or is a replica for the moment, is shown as a shard of its own.
         let heads = survey.nodes.filter { $0.line.primary.flatMap { survey[$0] }?.isPrimary != true }
         func firstSlot(_ node: Survey.Node) -> Int { node.line.slots.ranges.first?.lowerBound ?? slotCount }

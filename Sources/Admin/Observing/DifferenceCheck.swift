@@ -13,7 +13,8 @@ struct DifferenceCheck {
     /// The beginnings of the settings that belong to one node.
     private static let ownSettings = [
         "port", "bind", "dir", "pidfile", "logfile", "unixsocket", "dbfilename", "appendfilename", "appenddirname",
-        "aclfile", "availability-zone", "cluster-announce-", "cluster-port", "cluster-config-file", "cluster-seeds",
+        "aclfile", "archive-spool-dir", "archive-credentials-file", "availability-zone", "cluster-announce-",
+        "cluster-port", "cluster-config-file", "cluster-seeds",
         "cluster-secret-file", "replicaof", "slaveof", "replica-announce-", "slave-announce-", "replica-priority",
         "slave-priority", "cluster-replica-no-failover", "cluster-slave-no-failover", "tls-port", "gateway-port",
         "gateway-tls-port", "tls-cert-",

@@ -38,6 +38,16 @@ struct NodeCheck {
         return switch kind {
         case .failingDisk: ("refuses writes (MISCONF), because it cannot write its files.", repair)
         case .failedSave: ("cannot write its files.", repair)
+        case .failingArchive:
+            (
+                "cannot keep its archive up to date. \(node.info["archive_error"])",
+                "Mend the cause. Meanwhile the log waits on the node's disk, up to `archive-spool-size`."
+            )
+        case .archiveGap:
+            (
+                "reports a gap in the archive: \(node.info["archive_last_gap"]).",
+                "`apus archive list` shows the times that remain. The finding ends after a day, or with \(address.clientCall("CONFIG", "RESETSTAT"))."
+            )
         case .slowDisk: ("delays writes, because its disk is too slow.", "Give it a faster disk, or add a shard.")
         case .outOfMemory:
             (

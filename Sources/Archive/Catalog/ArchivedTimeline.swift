@@ -45,7 +45,7 @@ package struct ArchivedTimeline: Sendable {
 
     init(_ id: TimelineID) { self.id = id }
 
-    package var origin: Origin? { notes.first?.origin }
+    package var origin: TimelineOrigin? { notes.first?.origin }
     /// The primary has run at least until then.
     var lastTime: Int64 { segments.last?.time ?? 0 }
 

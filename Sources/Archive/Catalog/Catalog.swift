@@ -4,7 +4,7 @@ internal import ApusCluster
 internal import ApusProtocol
 
 /// The way to a state of one shard: a base, and the log after it, through the ancestors of its timeline.
-package struct Route: Sendable {
+package struct ReplayRoute: Sendable {
     package struct Leg: Sendable {
         package let timeline: ArchivedTimeline
         package let run: ArchivedTimeline.Run
@@ -60,13 +60,15 @@ package struct Catalog: Sendable {
 
     /// Whether a shard has uploaded log after the last window that cannot be used, because something before it is missing.
     package var endsWithHole: Bool {
-        let end = cutTimes.last?.upperBound ?? 0
-        return timelines.values.contains { timeline in
-            let last = timeline.lastTime - 1
-            guard last >= end else { return false }
-            guard let note = timeline.note(at: last) else { return true }
-            return !note.claim.isEmpty && !coverages.contains { $0.timeline == timeline.id && $0.run.time > last }
-        }
+        timelines.values.contains { $0.lastTime > cutTimes.last?.upperBound ?? 0 && hasHole(in: $0.id) }
+    }
+
+    /// Whether the end of a timeline with slots cannot be restored.
+    package func hasHole(in id: TimelineID) -> Bool {
+        guard let timeline = timelines[id], let run = timeline.runs.last, timeline.notes.last?.claim.isEmpty != true
+        else { return false }
+        return timeline.note(at: run.time) == nil
+            || route(on: timeline, run, upTo: run.offsets.upperBound, at: .max) == nil
     }
 
     /// Returns the time before which no object is needed to restore `horizon` and all later times, nor the newest one.
@@ -102,30 +104,30 @@ package struct Catalog: Sendable {
 
     // MARK: Routes
 
-    func route(to coverage: Coverage, at time: Int64) -> Route? {
+    func route(to coverage: Coverage, at time: Int64) -> ReplayRoute? {
         timelines[coverage.timeline].flatMap {
             route(on: $0, coverage.run, upTo: coverage.run.offsets.upperBound, at: time)
         }
     }
 
     private func route(on timeline: ArchivedTimeline, _ run: ArchivedTimeline.Run, upTo end: Int64, at time: Int64)
-        -> Route?
+        -> ReplayRoute?
     {
-        var (timeline, run, end, time, legs) = (timeline, run, end, time, [Route.Leg]())
+        var (timeline, run, end, time, legs) = (timeline, run, end, time, [ReplayRoute.Leg]())
         while legs.count < timelines.count {
             if let base = timeline.bases.last(where: {
                 $0.time <= time && (run.offsets.lowerBound...end).contains($0.offset)
             }) {
-                return Route(
+                return ReplayRoute(
                     base: base,
-                    legs: [Route.Leg(timeline: timeline, run: run, offsets: base.offset...end)] + legs.reversed()
+                    legs: [ReplayRoute.Leg(timeline: timeline, run: run, offsets: base.offset...end)] + legs.reversed()
                 )
             }
             guard let origin = timeline.origin, (run.offsets.lowerBound...end).contains(origin.offset),
                 let parent = timelines[origin.parent],
                 let earlier = parent.runs.first(where: { $0.offsets.contains(origin.offset) })
             else { return nil }
-            legs.append(Route.Leg(timeline: timeline, run: run, offsets: origin.offset...end))
+            legs.append(ReplayRoute.Leg(timeline: timeline, run: run, offsets: origin.offset...end))
             (timeline, run, end, time) = (parent, earlier, origin.offset, .max)
         }
         return nil

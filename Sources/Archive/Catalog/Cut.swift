@@ -6,12 +6,12 @@ internal import ApusProtocol
 /// One moment of a whole cluster: the log of each shard up to its first mark after `time`.
 package struct Cut: Sendable {
     package struct Part: Sendable {
-        package let route: Route
+        package let route: ReplayRoute
         /// Each slot is in one part.
         package let slots: SlotSet
         /// Slots of other parts, of which this one has got some keys already.
         package let importing: SlotSet
-        package let databaseCount: Int
+        package let note: Note
     }
 
     package let time: Int64
@@ -42,7 +42,7 @@ extension Catalog {
                     route: route,
                     slots: holder.slots,
                     importing: holder.importing,
-                    databaseCount: holder.note.databaseCount
+                    note: holder.note
                 )
             )
         }

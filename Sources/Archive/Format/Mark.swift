@@ -79,7 +79,7 @@ package struct Claim: Equatable, Sendable {
 }
 
 /// How a timeline has begun.
-package struct Origin: Equatable, Sendable {
+package struct TimelineOrigin: Equatable, Sendable {
     package var offset: Int64
     package var time: Int64
     /// Its log continues that of this timeline at `offset`; 0 for none.
@@ -96,19 +96,21 @@ package struct Origin: Equatable, Sendable {
 package struct Note: Equatable, Sendable {
     package let serial: Int64
     package let time: Int64
-    package let origin: Origin
+    package let origin: TimelineOrigin
     package let claim: Claim
     package var databaseCount = 16
+    /// That of the last `Definitions`, so that their loss is noticed.
+    package var definitionsTime: Int64 = 0
     /// Outside a cluster, the name under which the primary owns the archive. A replica inherits it.
     package var owner = ""
 
-    package init(serial: Int64, time: Int64, origin: Origin, claim: Claim) {
+    package init(serial: Int64, time: Int64, origin: TimelineOrigin, claim: Claim) {
         (self.serial, self.time, self.origin, self.claim) = (serial, time, origin, claim)
     }
 
     init(from reader: inout WireReader) throws(MalformedMessage) {
         (serial, time) = (try reader.offset(), try reader.time())
-        var (origin, claim) = (Origin(offset: try reader.offset(), time: try reader.time()), Claim())
+        var (origin, claim) = (TimelineOrigin(offset: try reader.offset(), time: try reader.time()), Claim())
         (origin.predecessorEnd, origin.parent, origin.predecessor) = (
             try reader.offset(), try reader.varint(), try reader.varint()
         )
@@ -117,6 +119,7 @@ package struct Note: Equatable, Sendable {
             try reader.slots(), try reader.slots(), try reader.slots(), try reader.slots()
         )
         (self.origin, self.claim) = (origin, claim)
+        definitionsTime = try reader.time()
         (databaseCount, owner) = (try reader.number(below: 1 << 31), try reader.string().text)
     }
 
@@ -137,6 +140,7 @@ package struct Note: Equatable, Sendable {
             writer.number(ranges.count)
             for number in ranges.flatMap({ [$0.lowerBound, $0.count] }) { writer.number(number) }
         }
+        writer.varint(UInt64(clamping: definitionsTime))
         writer.number(databaseCount)
         writer.text(owner)
         return writer.bytes

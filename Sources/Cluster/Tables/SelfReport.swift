@@ -8,7 +8,7 @@ package struct SelfReport: Sendable {
     /// Whether the node's last header has shown a version without transactions across shards.
     var lacksTransactions = false
     /// Nil before its first packet.
-    var capabilities: Capabilities?
+    package internal(set) var capabilities: Capabilities?
     /// Whether the node has keys; nil if it has not told.
     var holdsKeys: Bool?
     /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.

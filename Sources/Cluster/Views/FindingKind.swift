@@ -29,6 +29,8 @@ package enum FindingKind: String, Sendable, Encodable {
     case noElectableReplica = "no-electable-replica"
     case tooFewVoters = "too-few-voters"
     case openBus = "open-bus"
+    case failingArchive = "failing-archive"
+    case archiveGap = "archive-gap"
 
     // Only a survey of all nodes shows these.
     case unreachableNode = "unreachable-node"
@@ -51,7 +53,8 @@ package enum FindingKind: String, Sendable, Encodable {
             .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction:
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
-            .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus:
+            .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
+            .archiveGap:
             .warning
         }
     }

@@ -1,11 +1,16 @@
 // All users of a node, and how they are read from `user` lines and from the ACL file.
 
 public import ApusConfiguration
+internal import Synchronization
 
 /// The table always contains the default user. If `change` or `load` fails, the table stays as it was.
 public struct UserTable: Sendable {
-    public private(set) var defaultUser: User
-    private var others: [[UInt8]: User] = [:]
+    private static let lastVersion = Atomic<Int>(0)
+
+    /// Changes with each change of a user, also if a new table replaces this one.
+    package private(set) var version = 0
+    public private(set) var defaultUser: User { didSet { noteChange() } }
+    private var others: [[UInt8]: User] = [:] { didSet { noteChange() } }
     private var lastNumber = 0
 
     public init(_ context: RuleContext) { defaultUser = .standard(context) }
@@ -30,6 +35,8 @@ public struct UserTable: Sendable {
 
     /// Applies a new value of `requirepass`.
     public mutating func require(_ password: [UInt8]) { defaultUser.require(password) }
+
+    private mutating func noteChange() { version = Self.lastVersion.add(1, ordering: .relaxed).newValue }
 
     private mutating func store(_ user: User) {
         guard user.name != User.defaultName else { return defaultUser = user }

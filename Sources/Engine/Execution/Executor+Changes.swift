@@ -101,6 +101,7 @@ extension Executor: CallHost {
     }
 
     public func didFlush(_ database: Int?) {
+        if !isReplaying { recorder?.willRecordFlush() }
         // A tracking client that has read nothing is no observer of the partitions, but is told as well.
         if !call.isObserved, core.trackingTotals.hasClients { tracker.invalidateEverything() }
         if database ?? 0 == 0 { tellFeatures(.emptied) }

@@ -17,6 +17,12 @@ public protocol ChangeRecorder: AnyObject, Sendable {
     /// Bit 0 also stands for worker 64, and so on.
     var readingWorkers: UInt64 { get }
 
+    /// Sees the argument of each PING of the primary.
+    func follow(record: Bytes)
+
+    /// A command empties a database. A restore must be able to stop just before it.
+    func willRecordFlush()
+
     var isMovingSlots: Bool { get }
     /// If a recorded command names keys of several slots, returns those that it changes in moving slots.
     func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)?
@@ -24,6 +30,8 @@ public protocol ChangeRecorder: AnyObject, Sendable {
 
 extension ChangeRecorder {
     public var readingWorkers: UInt64 { 0 }
+    public func follow(record: Bytes) {}
+    public func willRecordFlush() {}
     public var isMovingSlots: Bool { false }
     public func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? { nil }
 }
@@ -75,6 +83,7 @@ extension Executor {
 
     /// Applies the argument of a PING of the primary or of the append-only file, if it is the record of a `KeyGuard`.
     func follow(record bytes: Bytes) throws(CommandError) {
+        if isFollowing { recorder?.follow(record: bytes) }
         guard isClusterEnabled, origin.importMap == nil else { return }
         for keyGuard in core.keyGuards {
             if try keyGuard.replay(bytes, at: now) { return call.propagate("PING", bytes) }

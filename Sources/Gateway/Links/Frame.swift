@@ -43,6 +43,8 @@ struct Frame {
         case invalidate
         /// From the owner: the target of `RemoteTracking.redirects` has disconnected.
         case lostTarget
+        /// The sender's `LogicalClock`, in 8 bytes. It comes before other frames when that is used and has changed.
+        case time
     }
 
     static let headerByteCount = 9

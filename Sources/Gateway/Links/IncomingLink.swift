@@ -109,12 +109,14 @@ final class IncomingLink {
             adopt(ClientProfile(frame.payload), for: remote ?? RemoteSession(frame.stream, on: self, gateway.host))
         case .options: remote?.router?.options = RemoteOptions(frame.payload)
         case .hangUp: remote?.session?.hasHungUp = true
+        case .time: gateway.clock.observe(frame)
         case .resume: remote?.resume()
         case .unwatch: remote?.session.map(gateway.executor.unwatch)
         case .script: if remote != nil { gateway.executor.core.scripts.remember(frame.payload) }
         case .close: remoteSessions.removeValue(forKey: frame.stream)?.detach().map(gateway.host.close)
         case .ping:
             if !frame.payload.isEmpty { version = LinkVersion(announced: frame.payload) }
+            if version >= .third { multiplexer.clock = gateway.clock }
             if !multiplexer.isFull { multiplexer.send(.pong) }
         case .subscribe, .track:
             do throws(MalformedMessage) {

@@ -3,6 +3,7 @@
 // A stream may add at most one portion at a time, and none while the link is full. It then waits in a queue. So a huge
 // request or reply delays the other streams only by a few portions.
 
+internal import ApusEngine
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
@@ -25,6 +26,9 @@ final class Multiplexer {
 
     /// Called when there may be something to write or to read.
     var onActivity: () -> Void = {}
+    /// Set once the other end has announced that it takes the frame `time`.
+    var clock: LinkClock?
+    private var toldTime: Int64 = 0
     /// Whether the socket may have more bytes.
     private var isReadable = false
     private var isPeerClosed = false
@@ -63,14 +67,14 @@ final class Multiplexer {
     // MARK: Sending
 
     func send(_ kind: Frame.Kind, on stream: UInt32 = 0, _ payload: [UInt8] = []) {
-        if output.isEmpty { onActivity() }
+        willSend()
         payload.withBytes { Frame(kind: kind, stream: stream, payload: $0).write(to: output) }
     }
 
     /// Takes the first of `bytes`, and returns their number. If some are left, `end` gets a turn later.
     func send(_ bytes: Bytes, on stream: UInt32, of end: some StreamEnd) -> Int {
         guard !end.waitsForRoom else { return 0 }
-        if output.isEmpty { onActivity() }
+        willSend()
         let count = isFull ? 0 : min(bytes.count, Self.portion)
         if count > 0 { Frame(kind: .data, stream: stream, payload: bytes[0..<count]).write(to: output) }
         if count < bytes.count {
@@ -78,6 +82,14 @@ final class Multiplexer {
             queue.append(end)
         }
         return count
+    }
+
+    private func willSend() {
+        if output.isEmpty { onActivity() }
+        guard let time = clock?.time, exchange(&toldTime, with: time) != time else { return }
+        var writer = WireWriter()
+        writer.fixed(UInt64(clamping: time), .littleEndian)
+        writer.bytes.withBytes { Frame(kind: .time, stream: 0, payload: $0).write(to: output) }
     }
 
     /// Gives the waiting streams a turn each, and writes to the socket.
@@ -133,5 +145,19 @@ final class Multiplexer {
         link?.close()
         queue = []
         isReadable = false
+    }
+}
+
+/// The logical clock of a node, read with the time of its worker.
+struct LinkClock {
+    let clock: LogicalClock
+    @safe unowned(unsafe) let host: any ExecutorHost
+
+    var time: Int64? { clock.isUsed ? clock.time(at: host.monotonicNanoseconds) : nil }
+
+    func observe(_ frame: Frame) {
+        if frame.payload.count == 8 {
+            clock.observe(Int64(clamping: frame.payload.word64(at: 0)), at: host.monotonicNanoseconds)
+        }
     }
 }

@@ -224,6 +224,7 @@ final class OutgoingLink {
         switch frame.kind {
         case .data: streams[frame.stream]?.receive(frame.payload)
         case .invalidate, .track, .lostTarget: streams[frame.stream]?.receive(frame)
+        case .time: gateway.clock.observe(frame)
         case .age:
             guard let age = KeyAge(frame.payload) else { return ending = "it has sent invalid bytes" }
             streams[frame.stream]?.ages.append(age)
@@ -245,6 +246,7 @@ final class OutgoingLink {
             }
             version = LinkVersion(announced: frame.payload)
             if version != .first { multiplexer.send(.ping, LinkVersion.announcement) }
+            if version >= .third { multiplexer.clock = gateway.clock }
             state = .open(multiplexer)
             hasFailed = false
             failureCount = 0

@@ -29,7 +29,8 @@ package enum FieldMerge: Equatable, Sendable {
         "allocator_rss_ratio": .ratio("allocator_resident", "allocator_active"),
         "rss_overhead_ratio": .ratio("used_memory_rss", "allocator_resident"),
         "mem_fragmentation_ratio": .ratio("used_memory_rss", "used_memory"),
-        "maxmemory": .limit, "rdb_last_save_time": .least, "aof_enabled": .least,
+        "maxmemory": .limit, "rdb_last_save_time": .least, "aof_enabled": .least, "archive_enabled": .least,
+        "archive_error": .worst, "archive_last_gap": .worst,
         "cmdstat_": .totals, "errorstat_": .totals, "latency_percentiles_usec_": .peaks,
         "maintenance_slice_usec": .peaks,
     ]
@@ -85,7 +86,7 @@ extension MetricSection {
     /// The members whose gauges the gateway merges; nil if the section describes the entry node.
     package var members: Members? {
         switch title {
-        case "Memory", "Persistence", "Keyspace": .primaries
+        case "Memory", "Persistence", "Archive", "Keyspace": .primaries
         case "Clients", "Stats", "Commandstats", "Errorstats", "Latencystats": .all
         default: nil
         }

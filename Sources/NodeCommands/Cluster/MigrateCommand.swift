@@ -72,6 +72,12 @@ enum MigrateCommand {
             usesGatewayDatabases: call.session.usesGatewayDatabases,
             keyCopies: keyCopies
         )
+        if call.node.storage.logicalClock.isUsed, let map = call.executor.slotMap,
+            let slot = keyCopies.first?.key.withBytes(hashSlot),
+            map.migrationTarget(of: slot).flatMap(map.member)?.capabilities?.contains(.clusterView) == true
+        {
+            transfer.clock = call.node.storage.logicalClock
+        }
         // With COPY, other commands need not wait for the keys. The target gets the values that were copied here.
         if !options.copies { call.executor.beginTransit(of: keys) }
         let (core, worker, ticket) = (call.executor.core, call.worker.index, call.leaveGap(pausesTransaction: true))

@@ -49,7 +49,9 @@ final class SimulatedClient {
 final class SimulatedWorker {
     let id: NodeID
     let node: TestNode
-    private(set) lazy var gateway = Gateway(executor, host: self, seed: seed)
+    private(set) lazy var gateway = Gateway(executor, host: self, clock: clock, seed: seed)
+    /// It is not used until a test gives it a time.
+    var clock = LogicalClock(unixMicroseconds: 0, at: 0)
     private(set) var clients: [SimulatedClient] = []
     private unowned let network: any SimulatedNetwork
     private let seed: UInt64

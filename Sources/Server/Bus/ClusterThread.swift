@@ -120,6 +120,20 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
     }
 
+    private func tendArchive() {
+        let clock = node.archiver.clock
+        if let heard = state.logicalTime(at: now) { clock.observe(heard) }
+        let own = clock.exactTime()
+        state.noteLogicalTime(own, at: now)
+        guard let map = node.core.conditions.current.slotMap, case let id = state.myself.id.description else { return }
+        let identity = (cluster: state.clusterID?.description ?? id, node: id)
+        // A node without slots is healthy by itself if the cluster needs no full coverage.
+        let isServing = map.health == .ok && map.owner(of: 0) != nil && map.owner(of: slotCount - 1) != nil
+        port.servingIdentity.withLock {
+            if isServing { $0 = identity } else if $0?.cluster != identity.cluster { $0 = nil }
+        }
+    }
+
     private func tick(_ monotonic: Int64) {
         nextTick = max(nextTick + ClusterState.tickInterval.wholeMilliseconds, monotonic)
         let limit = configuration.watchdogMilliseconds
@@ -131,6 +145,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             state.handle(.workersRespond(change.isAlive), at: now)
         }
         network.tick()
+        if node.archiver.clock.isUsed || state.logicalTime(at: now) != nil { tendArchive() }
         file.closeReplacedFiles()
         tickCount += 1
         if tickCount % 20 == 0, source != nil { noteContact() }
@@ -247,6 +262,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .publishSlotMap:
             let (map, members) = (state.slotMap, state.redisMembers)
             port.redisMembers.withLock { $0 = members }
+            node.archiver.adopt(map, epoch: state.myself.configEpoch)
             node.publish(map)
             singleShard.follow(map, on: node)
         case .openLink(let link, let ip, let port): network.open(link, to: ip, port: Int(port))

@@ -66,8 +66,9 @@ extension Node {
         }
         reportLoadedSlots(savedAt: savedAt)
         reportLoadedPosition()
-        storage.restoreHistory()
+        storage.restoreHistory { [self] in archiver.dataWereLoaded(configuration, $0) }
         storage.endLoading()
+        core.post(.perform { [self] in archiver.adopt($0.worker.configuration, $0) }, to: 0)
         if let primary = configuration.primary {
             replication.follow(SocketAddress(host: primary.host, port: primary.port))
         }

@@ -241,6 +241,8 @@ final class SlotExportConversation {
     }
 
     private func sendGrant(offer: SlotTransfer?) {
+        let clock = migrations.storage.logicalClock
+        if clock.isUsed, export.targetKind == .apus { connection.queue(SourceNote.command(time: clock.exactTime())) }
         guard let offer else {
             (handOver, pauseEnd) = (.granted, max(pauseEnd, Clock.steadyMilliseconds() + Self.longestClaim))
             return connection.queue(.ownershipGrant)

@@ -13,6 +13,8 @@ package enum SourceNote {
     case size(Int)
     /// `SERVES 0|1`: whether the cluster state of the source is ok.
     case serves(Bool)
+    /// `TIME milliseconds`: the `LogicalClock` of the source after its last change of the slots.
+    case time(Int64)
     /// `LIBRARY source`: a library of functions, which the target loads if it lacks it.
     case library([UInt8])
     /// `KEY key name number …`, as `SlotEncoder` writes it.
@@ -29,6 +31,8 @@ package enum SourceNote {
             self = .size(Int(byteCount))
         } else if words[3].isWord("SERVES") {
             self = .serves(words[4].isWord("1"))
+        } else if words[3].isWord("TIME"), let time = parseInteger(words[4]) {
+            self = .time(time)
         } else if words[3].isWord("LIBRARY") {
             self = .library(words[4].array)
         } else {
@@ -38,6 +42,7 @@ package enum SourceNote {
 
     static func command(size: Int) -> [UInt8] { command("SIZE", Array("\(size)".utf8)) }
     static func command(serves: Bool) -> [UInt8] { command("SERVES", Array((serves ? "1" : "0").utf8)) }
+    static func command(time: Int64) -> [UInt8] { command("TIME", Array("\(time)".utf8)) }
     static func command(library: [UInt8]) -> [UInt8] { command("LIBRARY", library) }
 
     private static func command(_ name: String, _ value: [UInt8]) -> [UInt8] {

@@ -1,6 +1,7 @@
 // The keys that one MIGRATE sends to another server, and the result.
 
 internal import ApusProtocol
+package import ApusSystem
 
 /// The target and the credentials of a transfer. Transfers share a connection only if all of this is equal.
 package struct TransferTarget: Hashable, Sendable {
@@ -62,6 +63,8 @@ package final class Transfer: @unchecked Sendable {
     /// Whether the target must be asked to open the databases of its gateway.
     let usesGatewayDatabases: Bool
     package let keyCopies: [KeyCopy]
+    /// Set if the target must learn the logical time before the keys, and tell its own after them.
+    package var clock: LogicalClock?
     package var result = Result()
 
     package init(

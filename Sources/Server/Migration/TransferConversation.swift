@@ -26,6 +26,7 @@ struct TransferConversation {
         case capability
         case selection
         case keyCopy(Int)
+        case time
     }
 
     private static let blockByteCount = 64 * 1024
@@ -65,11 +66,14 @@ struct TransferConversation {
         }
         let question = expected.removeFirst()
         let isRefusal = kind == UInt8(ascii: "-")
-        if isRefusal, question != .capability, result.failure == nil {
+        if isRefusal, question != .capability, question != .time, result.failure == nil {
             result.failure = .refused(Array(line.dropFirst()))
         }
         switch question {
         case .capability: break
+        case .time:
+            if let time = Int64(Array(line.dropFirst()).text) { transfer.clock?.observe(time) }
+            isDone = expected.isEmpty
         case .introduction, .selection:
             if question == .selection { database = isRefusal ? nil : transfer.database }
             guard expected.isEmpty else { return }
@@ -81,6 +85,7 @@ struct TransferConversation {
     }
 
     private mutating func sendKeys(at now: Int64) {
+        exchangeTimes()
         for (index, keyCopy) in transfer.keyCopies.enumerated() {
             var lifetime: Int64 = 0
             if let expiry = keyCopy.expiry {
@@ -94,7 +99,15 @@ struct TransferConversation {
             appendCommand(words)
             expected.append(.keyCopy(index))
         }
+        exchangeTimes()
         isDone = expected.isEmpty
+    }
+
+    /// In the archive, a key must not leave this node before it has arrived at the target.
+    private mutating func exchangeTimes() {
+        guard let clock = transfer.clock else { return }
+        appendCommand(["CLUSTER", "CLOCK", "\(clock.exactTime())"].map { Array($0.utf8) })
+        expected.append(.time)
     }
 
     private mutating func appendCommand(_ words: [[UInt8]]) {

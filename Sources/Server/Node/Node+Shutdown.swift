@@ -192,6 +192,7 @@ extension Node {
     }
 
     private func end() {
+        archiver.finish()
         storage.incompleteFiles.remove()
         nodesFile?.sync()
         listeners.close()

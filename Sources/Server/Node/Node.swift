@@ -1,5 +1,6 @@
 // The node: its workers, and their shared state besides the keys.
 
+package import ApusArchiver
 package import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
@@ -42,6 +43,7 @@ package final class Node: @unchecked Sendable {
         host: self
     )
     package private(set) lazy var replication = Replication(storage, encryption, cluster, host: self)
+    package private(set) lazy var archiver = Archiver(storage, host: self)
     package private(set) lazy var slotMigrations = SlotMigrations(
         replication,
         adoptSource: { $2.worker.adoptSource($0, of: $1) },
@@ -132,7 +134,7 @@ package final class Node: @unchecked Sendable {
         }
         workers[0].executor.withPartitions(core.partitions.all) { apply(configuration, workers[0].executor) }
         for worker in workers { worker.configurationDidChange(configuration) }
-        _ = slotMigrations
+        _ = (slotMigrations, archiver)
     }
 
     /// Applies `configuration` to the keys and the host. The workers adopt it themselves. All partitions must be

@@ -16,7 +16,7 @@ extension Worker {
     /// Creates the gateway at its first use, so that it costs nothing on other nodes.
     package func needGateway() -> Gateway {
         if let gateway { return gateway }
-        let gateway = Gateway(executor, host: self, seed: .random(in: 0 ... .max))
+        let gateway = Gateway(executor, host: self, clock: node.storage.logicalClock, seed: .random(in: 0 ... .max))
         gateway.settings = configuration.gateway
         self.gateway = gateway
         return gateway

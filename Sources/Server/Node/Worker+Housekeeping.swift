@@ -81,6 +81,7 @@ extension Worker {
                 node.storage.appendOnlyFile.rewriteIfDue(configuration, now: executor.now)
                 node.storage.saver.saveIfDue(configuration, now: executor.now)
                 node.replication.tick(executor, configuration)
+                node.archiver.adopt(configuration, executor)
             }
         }
         // A worker with few partitions does more slices for each. It has none if there are more workers than partitions.

@@ -20,6 +20,7 @@ extension Worker {
             // The commands that have arrived with the note must not run.
             if current.migration.hasEnded { executor.session?.obstacles.insert(.closing) }
         case .serves(let serves): current.doesSourceServe = serves
+        case .time(let time): node.storage.logicalClock.observe(time)
         case .library(let source): current.libraries.append(source)
         case .key(let name, let note): current.keyNotes.append((name, executor.call.database, note))
         }

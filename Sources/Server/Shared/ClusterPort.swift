@@ -73,6 +73,8 @@ package final class ClusterPort: Sendable {
     /// Renewed twice per second; nil before the first tick.
     package let figures = Mutex<ClusterFigures?>(nil)
     package let roster = Mutex(ReplicaRoster())
+    /// The ids of the cluster and of the node, once the cluster has served its slots. A cluster that forms may change its id.
+    let servingIdentity = Mutex<(cluster: String, node: String)?>(nil)
     /// Whether a rolling update may stop the next node, as far as the cluster's state tells.
     let isReady = Atomic(false)
     /// Renewed with each slot map.

@@ -55,6 +55,8 @@ extension AppendOnlyFile {
             let (steps, changeCount) = takeSteps()
             // This check comes second, so that the changes of a script that the end has aborted are not written.
             if storage.lifecycle.hasEnded { return }
+            // A restart must not find changes in the file that the archive lacks.
+            if !steps.isEmpty { storage.changeLog.marker?.save() }
             disk.steps += steps
             disk.changeCount = changeCount
             var hasFailed = false

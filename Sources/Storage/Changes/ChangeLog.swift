@@ -56,8 +56,8 @@ package struct ReplicationHistory: Equatable, Sendable {
 @safe
 package final class ChangeBlock: @unchecked Sendable {
     /// The offset of its first byte.
-    let start: Int64
-    let capacity: Int
+    package let start: Int64
+    package let capacity: Int
     private let base: UnsafeMutableRawPointer
     fileprivate(set) var count = 0
 
@@ -107,6 +107,8 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         var backlogByteCount = 1 << 20
         /// When more bytes than this are kept for a slow replica, the replica is disconnected.
         var limit = 256 << 20
+
+        var marker: (any ChangeMarker)?
 
         /// Whether anything needs the changes.
         var isNeeded: Bool { isKept || isFileOn || migrationCount > 0 }
@@ -217,6 +219,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     private func record(_ replicated: Changes, inFile saved: Changes) {
         state.withLock { state in
             if state.isKept, !state.followsPrimary, !replicated.bytes.isEmpty {
+                if state.marker != nil { markIfDue(&state) }
                 if state.mustSelect || state.database != replicated.firstDatabase {
                     append(ChangeGroup.select(replicated.firstDatabase), to: &state)
                 }
@@ -243,7 +246,11 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package func append(command: String...) { append(words: command) }
     package func append(words: [String]) {
         let command = ChangeGroup.command(words)
-        state.withLock { if $0.isKept, !$0.followsPrimary { append(command, to: &$0) } }
+        state.withLock { state in
+            guard state.isKept, !state.followsPrimary else { return }
+            markIfDue(&state)
+            append(command, to: &state)
+        }
     }
 
     /// Appends complete commands of the primary's stream.
@@ -269,7 +276,9 @@ package final class ChangeLog: ChangeRecorder, Sendable {
                 state.readers = state.readers.filter { start - $0.value <= Int64(state.limit) }
                 freeOldBlocks(&state)
                 let byteCount = min(Self.blockByteCount, state.backlogByteCount)
-                state.blocks.append(ChangeBlock(at: state.end, byteCount: byteCount))
+                let block = ChangeBlock(at: state.end, byteCount: byteCount)
+                state.blocks.append(block)
+                state.marker?.didAdd(block)
                 continue
             }
             let count = min(rest.count, block.capacity - block.count)
@@ -286,6 +295,38 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         let needed = min(backlogStart, state.readers.values.min() ?? .max)
         let old = state.blocks.prefix { $0.end <= needed }.count
         if old > 0 { state.blocks.removeFirst(old) }
+    }
+
+    // MARK: Marks
+
+    package var marker: (any ChangeMarker)? { state.withLock { $0.marker } }
+
+    /// The former marker gets a last chance for a mark.
+    package func setMarker(_ marker: (any ChangeMarker)?) {
+        state.withLock { state in
+            if state.isKept, !state.followsPrimary { markIfDue(&state) }
+            state.marker = marker
+            marker?.didJump(from: state.end, to: state.end)
+            if let block = state.blocks.last { marker?.didAdd(block) }
+        }
+    }
+
+    /// Appends a mark although nothing changes.
+    package func markIfDue() { state.withLock { if $0.isKept, !$0.followsPrimary { markIfDue(&$0) } } }
+
+    /// Runs `body` while nothing can be appended.
+    package func withEnd<Result: Sendable>(_ body: (Int64, ReplicationHistory) -> Result) -> Result {
+        state.withLock { body($0.end, $0.history) }
+    }
+
+    package func follow(record: Bytes) { marker?.follow(record: record) }
+
+    package func willRecordFlush() { marker?.willRecordFlush() }
+
+    @inline(never)
+    private func markIfDue(_ state: inout State) {
+        guard let marker = state.marker, marker.isDue else { return }
+        append(marker.mark(at: state.end, in: state.history), to: &state)
     }
 
     // MARK: Reading
@@ -346,7 +387,12 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     }
 
     /// Makes the next change begin with SELECT, because a new replica does not know the selected database.
-    package func selectAgain() { state.withLock { $0.mustSelect = true } }
+    package func selectAgain() {
+        state.withLock { state in
+            state.mustSelect = true
+            state.marker?.didBeginSnapshot()
+        }
+    }
 
     /// Changes the replication ID, so that replicas need a snapshot.
     package func renameHistory() { state.withLock { $0.history = ReplicationHistory() } }
@@ -355,6 +401,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package func forget(_ executor: Executor) {
         let isNeeded = state.withLock { state in
             (state.isKept, state.blocks, state.history) = (false, [], ReplicationHistory())
+            state.marker?.didJump(from: state.end, to: state.end)
             (state.readers, state.followsPrimary) = ([:], false)
             return state.isNeeded
         }
@@ -366,6 +413,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     /// - Parameter snapshotDatabase: after a full resynchronization, the database selected at the time of the snapshot.
     package func follow(_ id: String, at offset: Int64, snapshotDatabase: Int?, _ executor: Executor) {
         state.withLock { state in
+            if snapshotDatabase != nil || state.end != offset { state.marker?.didJump(from: state.end, to: offset) }
             if let snapshotDatabase {
                 (state.blocks, state.history) = ([], ReplicationHistory(id: id))
                 (state.readers, state.database) = ([:], snapshotDatabase)

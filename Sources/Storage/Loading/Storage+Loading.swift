@@ -107,16 +107,19 @@ extension Storage {
 
     /// Restores the replication ID and offset from the loaded files, so that replicas can resynchronize partially. Logs
     /// a DEL for each expired key that was not loaded, because the replicas still have these keys.
-    package func restoreHistory() {
+    ///
+    /// - Parameter didRestore: runs before the first change is logged, with all partitions locked.
+    package func restoreHistory(then didRestore: @escaping @Sendable (Executor) -> Void = { _ in }) {
         let status = loading.withLock { $0 }
         let removals = loading.withLock { $0.takeRemovals() }
-        guard let history = status.history, Resynchronization.validOffsets.contains(status.historyOffset) else {
-            return
-        }
+        let history = Resynchronization.validOffsets.contains(status.historyOffset) ? status.history : nil
         core.onFirstWorker { [self] executor in
             executor.withPartitions(core.partitions.all) {
-                changeLog.restore(history, at: status.historyOffset, selected: status.streamDatabase, executor)
-                if !removals.bytes.isEmpty { changeLog.record(removals) }
+                if let history {
+                    changeLog.restore(history, at: status.historyOffset, selected: status.streamDatabase, executor)
+                }
+                didRestore(executor)
+                if history != nil, !removals.bytes.isEmpty { changeLog.record(removals) }
             }
         }
     }

@@ -1,0 +1,45 @@
+// Decides when a primary takes a base.
+//
+// Each timeline gets one at once, so that a fault in its ancestors costs only a moment. Later bases bound the time of a
+// restore, and let old objects be deleted.
+
+internal import ApusArchive
+internal import ApusConfiguration
+
+struct BaseSchedule {
+    /// The place of a base in the log.
+    struct Moment: Sendable {
+        let timeline: TimelineID
+        let offset: Int64
+        let time: Int64
+    }
+
+    private static let leastLogByteCount: Int64 = 64 << 20
+    private static let longestMilliseconds: Int64 = 86_400_000
+
+    private var last: (moment: Moment, byteCount: Int)?
+    /// Only a later base counts.
+    private var gapTime: Int64 = 0
+    private var retry = (time: Int64(0), failureCount: 0)
+
+    /// - Parameter waitingCount: the bases in the spool, each of which may take as much disk as the data.
+    func isDue(_ now: Moment, waitingCount: Int, _ settings: ArchiveSettings) -> Bool {
+        guard now.time >= retry.time, now.time > gapTime else { return false }
+        guard let (last, byteCount) = last, last.timeline == now.timeline, last.time > gapTime else {
+            return waitingCount < 2
+        }
+        let retention = settings.retentionMilliseconds
+        let period = retention == 0 ? Self.longestMilliseconds : min(Self.longestMilliseconds, max(retention / 2, 1000))
+        return waitingCount == 0
+            && (now.offset - last.offset > max(Int64(byteCount), Self.leastLogByteCount)
+                || now.time - last.time >= period)
+    }
+
+    mutating func noteBase(_ moment: Moment, byteCount: Int) { (last, retry) = ((moment, byteCount), (0, 0)) }
+
+    mutating func noteGap(at time: Int64) { gapTime = time }
+
+    mutating func noteFailure(at time: Int64) {
+        retry = (time + (1000 << min(retry.failureCount, 8)), retry.failureCount + 1)
+    }
+}

@@ -1,0 +1,257 @@
+// Writes the marks of a primary, follows those that a replica gets, and keeps the log until the `Spooler` takes it.
+
+internal import ApusArchive
+internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
+internal import Synchronization
+
+/// Bytes of the log that follow each other, with their marks.
+struct Stretch: Sendable {
+    var offsets: Range<Int64>
+    var blocks: [ChangeBlock] = []
+    /// With whether this node has written it.
+    var marks: [(mark: Mark, isOwn: Bool)] = []
+    /// Whether it continues the stretch before it.
+    var continues = true
+
+    /// - Parameter range: within `offsets`.
+    /// - Returns: false if bytes are missing.
+    func forEachPiece(of range: Range<Int64>, _ body: (Bytes) -> Void) -> Bool {
+        guard range.isEmpty || blocks.first?.start ?? .max <= range.lowerBound else { return false }
+        for block in blocks {
+            let part = range.clamped(to: block.start..<block.start + Int64(block.capacity))
+            if !part.isEmpty {
+                withExtendedLifetime(block) {
+                    body(block.bytes(Int(part.lowerBound - block.start)..<Int(part.upperBound - block.start)))
+                }
+            }
+        }
+        return true
+    }
+}
+
+/// Thread: any. Its lock is taken after that of the log.
+final class Marker: ChangeMarker {
+    /// The timeline to which the end of the log belongs.
+    struct Lineage: Equatable {
+        let timeline: TimelineID
+        /// See `Mark.history`.
+        let history: UInt64
+    }
+
+    private struct State {
+        var lineage: Lineage?
+        /// Set while this node writes the timeline.
+        var origin: TimelineOrigin?
+        /// The timeline that this node has written before its restart.
+        var predecessor: (timeline: TimelineID, end: Int64)?
+        var owner: String
+        var claim = Claim()
+        var serial: Int64 = 0
+        /// Since when the log lacks a note.
+        var noteDueTime: Int64? = 0
+        var archivedOffset: Int64 = 0
+        var definitionsTime: Int64 = 0
+        var stretches: [Stretch] = []
+        var takenAt = Clock.steadyMilliseconds()
+        var lastFlushTime: Int64 = 0
+        var wantsUpload = false
+        var isEnding = false
+
+        func ownTimeline(in history: ReplicationHistory) -> TimelineID? {
+            origin != nil && lineage?.history == ReplicationHistory.number(of: history.id) ? lineage?.timeline : nil
+        }
+    }
+
+    /// A disk that stands still for so long, while so many blocks wait, costs a gap and no more memory.
+    private static let stall = (milliseconds: Int64(2000), blockCount: 1024)
+
+    private let clock: LogicalClock
+    private let databaseCount: Int
+    private let didBegin: @Sendable () -> Void
+    private let spool: @Sendable () -> Void
+    /// That of the last mark; 0 if the next bytes need one anyway.
+    private let markedTime = Atomic<Int64>(0)
+    private let state: Mutex<State>
+
+    init(
+        _ clock: LogicalClock,
+        owner: String,
+        databaseCount: Int,
+        didBegin: @escaping @Sendable () -> Void,
+        spool: @escaping @Sendable () -> Void
+    ) {
+        (self.clock, self.databaseCount, self.didBegin, self.spool) = (clock, databaseCount, didBegin, spool)
+        state = Mutex(State(owner: owner))
+    }
+
+    // MARK: For the log
+
+    var isDue: Bool { clock.time() != markedTime.load(ordering: .acquiring) }
+
+    func mark(at offset: Int64, in history: ReplicationHistory) -> [UInt8] {
+        state.withLock { state in
+            var mark = Mark(of: 0, offset: offset, time: clock.time())
+            guard !state.isEnding else { return state.ownTimeline(in: history) == nil ? [] : mark.encoded }
+            mark.timeline = state.ownTimeline(in: history) ?? begin(at: mark, in: history, &state)
+            if let origin = state.origin, state.noteDueTime.take() != nil {
+                state.serial += 1
+                mark.note = Note(serial: state.serial, time: mark.time, origin: origin, claim: state.claim)
+                mark.note?.owner = state.owner
+                mark.note?.definitionsTime = state.definitionsTime
+                mark.note?.databaseCount = databaseCount
+            }
+            (mark.history, mark.serial, mark.archivedOffset) = (
+                state.lineage?.history ?? 0, state.serial, state.archivedOffset
+            )
+            mark.wallTime = clock.wallTime(at: mark.time)
+            state.stretches[state.stretches.count - 1].marks.append((mark, true))
+            markedTime.store(mark.time, ordering: .releasing)
+            return mark.encoded
+        }
+    }
+
+    private func begin(at mark: Mark, in history: ReplicationHistory, _ state: inout State) -> TimelineID {
+        var origin = TimelineOrigin(offset: mark.offset, time: mark.time)
+        if let lineage = state.lineage, lineage.history == history.previousID.map(ReplicationHistory.number) {
+            origin.parent = lineage.timeline
+        }
+        (origin.predecessor, origin.predecessorEnd) = state.predecessor.take() ?? (origin.parent, 0)
+        if origin.predecessor == origin.parent { origin.predecessorEnd = max(origin.predecessorEnd, origin.offset) }
+        let timeline = TimelineID.random(in: 1 ... .max)
+        state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
+        (state.origin, state.serial, state.archivedOffset, state.noteDueTime) = (origin, 0, 0, 0)
+        state.definitionsTime = 0
+        didBegin()
+        return timeline
+    }
+
+    func didAdd(_ block: ChangeBlock) {
+        state.withLock { state in
+            let last = state.stretches.count - 1
+            if state.stretches[last].blocks.count > Self.stall.blockCount,
+                Clock.steadyMilliseconds() - state.takenAt > Self.stall.milliseconds
+            {
+                state.stretches[last].blocks = []
+            }
+            state.stretches[last].blocks.append(block)
+        }
+    }
+
+    func didJump(from end: Int64, to start: Int64) {
+        state.withLock { state in
+            if let last = state.stretches.indices.last {
+                state.stretches[last].offsets = state.stretches[last].offsets.lowerBound..<end
+            }
+            state.stretches.append(Stretch(offsets: start..<start, continues: false))
+            (state.lineage, state.origin, state.predecessor) = (nil, nil, nil)
+        }
+    }
+
+    /// A new replica needs a note, and cannot upload for its primary what came before it.
+    func didBeginSnapshot() {
+        state.withLock { state in
+            state.wantsUpload = true
+            requireNote(&state)
+        }
+    }
+
+    func follow(record: Bytes) {
+        guard let mark = Mark(record) else { return }
+        clock.observe(mark.time)
+        markedTime.store(0, ordering: .releasing)
+        state.withLock { state in
+            state.lineage = mark.timeline == 0 ? nil : Lineage(timeline: mark.timeline, history: mark.history)
+            (state.origin, state.predecessor, state.owner) = (nil, nil, mark.note?.owner ?? state.owner)
+            state.stretches[state.stretches.count - 1].marks.append((mark, false))
+        }
+    }
+
+    /// Gives the flush a time of its own. Each step moves the clock ahead, so there is at most one per second.
+    func willRecordFlush() {
+        state.withLock { state in
+            guard case let now = clock.time(), now - state.lastFlushTime >= 1000 else { return }
+            state.lastFlushTime = now
+            clock.observe(now + LogicalClock.step)
+        }
+    }
+
+    func save() { spool() }
+
+    // MARK: For the archiver
+
+    var owner: String { state.withLock { $0.owner } }
+
+    /// Continues after a restart.
+    func resume(_ lineage: Lineage?, after predecessor: (timeline: TimelineID, end: Int64)?) {
+        state.withLock { ($0.lineage, $0.predecessor) = (lineage, predecessor) }
+    }
+
+    /// The next mark tells the replicas that no more will come.
+    func end() {
+        state.withLock { state in
+            state.isEnding = true
+            requireNote(&state)
+        }
+    }
+
+    /// The claim is in the log before the next change.
+    func adopt(_ claim: Claim) { state.withLock { if exchange(&$0.claim, with: claim) != claim { requireNote(&$0) } } }
+
+    func noteDefinitions(at time: Int64) {
+        state.withLock { state in
+            state.definitionsTime = time
+            requireNote(&state)
+        }
+    }
+
+    func noteArchived(_ timeline: TimelineID, upTo offset: Int64) {
+        state.withLock { if $0.lineage?.timeline == timeline { $0.archivedOffset = max($0.archivedOffset, offset) } }
+    }
+
+    /// Returns nil unless this node writes the timeline of the log.
+    func ownTimeline(in history: ReplicationHistory) -> (id: TimelineID, origin: TimelineOrigin, needsNote: Bool)? {
+        state.withLock { state in
+            guard let id = state.ownTimeline(in: history), let origin = state.origin else { return nil }
+            return (id, origin, state.noteDueTime != nil)
+        }
+    }
+
+    /// Returns the log since the last call. The log must be locked.
+    ///
+    /// - Returns: also the time before which this primary has made no further change and no further note.
+    func take(upTo end: Int64, in history: ReplicationHistory) -> (
+        stretches: [Stretch], time: Int64?, wantsUpload: Bool
+    ) {
+        state.withLock { state in
+            guard var last = state.stretches.popLast() else { return ([], nil, false) }
+            last.offsets = last.offsets.lowerBound..<max(last.offsets.lowerBound, end)
+            // A replica runs a mark before it appends its bytes.
+            let next = Stretch(
+                offsets: end..<end,
+                blocks: last.blocks.suffix(1),
+                marks: last.marks.filter { $0.mark.offset >= end }
+            )
+            state.takenAt = Clock.steadyMilliseconds()
+            let time = state.ownTimeline(in: history) == nil ? nil : state.noteDueTime ?? clock.time()
+            return (exchange(&state.stretches, with: [next]) + [last], time, exchange(&state.wantsUpload, with: false))
+        }
+    }
+
+    private func requireNote(_ state: inout State) {
+        state.noteDueTime = state.noteDueTime ?? clock.time()
+        markedTime.store(0, ordering: .releasing)
+    }
+}
+
+extension LogicalClock {
+    /// For a time that has just been.
+    func wallTime(at time: Int64) -> Int64 {
+        // The thread may lose its processor between the readings of the two clocks.
+        while true {
+            let (before, wall) = (exactTime(), Clock.unixMilliseconds())
+            if exactTime() - before <= 1 { return max(0, time + wall - before) }
+        }
+    }
+}

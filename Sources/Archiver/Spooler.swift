@@ -1,0 +1,197 @@
+// Cuts the log into the objects of the spool. A replica does so, too, so that it can upload what its primary has not.
+//
+// At its limit, the spool takes no more log, and keeps the older part, which continues the archive. Writes never wait.
+
+internal import ApusArchive
+internal import ApusConfiguration
+internal import ApusProtocol
+internal import ApusSystem
+internal import Glibc
+
+/// Thread: one at a time.
+struct Spooler {
+    /// The piece of the log that is being written.
+    private struct Segment {
+        let timeline: TimelineID
+        let isOwn: Bool
+        var offsets: Range<Int64>
+        var time: Int64 = 0
+        var wallTime: Int64 = 0
+        var serial: Int64 = 0
+        /// The time of the segment before it.
+        var sealedTime: Int64 = 0
+        var file: (name: String, descriptor: Int32)?
+        var notes: [UInt8] = []
+
+        var name: ObjectName { ObjectName(.log(offsets, serial: serial, wallTime: wallTime), of: timeline, at: time) }
+    }
+
+    /// If the two clocks part by more, a segment ends, so that one difference holds for all of it.
+    private static let skewMilliseconds: Int64 = 15
+
+    var settings: ArchiveSettings
+    private(set) var position: SpoolPosition
+    /// Why the log is being dropped; nil while it is kept.
+    private(set) var loss: String?
+    private let spool: Spool
+    private var segment: Segment?
+    private var sealedAt = Clock.steadyMilliseconds()
+
+    /// Completes the segment that the last process has left open.
+    init(_ spool: Spool, _ settings: ArchiveSettings) throws {
+        (self.spool, self.settings, position) = (spool, settings, SpoolPosition(spool))
+        var files: [String] = []
+        try Files.forEachName(in: spool.folder) { if $0.hasPrefix("open+") { files.append($0) } }
+        for file in files {
+            guard let (name, isHeld) = Spool.object(inFile: file.dropFirst("open+".count)),
+                case .log(let range, let serial, let wallTime) = name.kind,
+                let content = try Blob.reading(spool.path(file))
+            else { continue }
+            var open = Segment(
+                timeline: name.timeline,
+                isOwn: !isHeld,
+                offsets: range.lowerBound..<range.lowerBound + Int64(content.byteCount)
+            )
+            (open.time, open.wallTime, open.serial, open.file) = (name.time, wallTime, serial, (file, -1))
+            content.withBytes { bytes in
+                for mark in Mark.all(in: bytes, at: range.lowerBound) {
+                    (open.time, open.wallTime, open.serial) = (mark.time, mark.wallTime, mark.serial)
+                    open.notes += mark.note?.encoded ?? []
+                }
+            }
+            segment = open
+            close()
+        }
+        try position.save(in: spool, syncing: true)
+    }
+
+    mutating func write(_ stretch: Stretch) {
+        if !stretch.continues { close() }
+        if loss != nil, spool.logByteCount <= settings.spoolByteLimit / 2, (try? spool.requireRoom()) != nil {
+            loss = nil
+        }
+        var offset = stretch.offsets.lowerBound
+        for (mark, isOwn) in stretch.marks where (offset..<stretch.offsets.upperBound).contains(mark.offset) {
+            append(offset..<mark.offset, of: stretch)
+            apply(mark, isOwn: isOwn)
+            offset = mark.offset
+        }
+        append(offset..<stretch.offsets.upperBound, of: stretch)
+        if let (mark, isOwn) = stretch.marks.last, !isOwn, mark.archivedOffset > 0 { spool.dropHeld(archivedBy: mark) }
+    }
+
+    /// Notes that the log has all changes before a time.
+    mutating func advance(to time: Int64, wallTime: Int64) {
+        guard let present = segment, time > present.time else { return }
+        if present.time > 0, abs(wallTime - time - (present.wallTime - present.time)) > Self.skewMilliseconds { seal() }
+        segment?.time = time
+        segment?.wallTime = wallTime
+    }
+
+    /// Returns whether there may be a new object.
+    mutating func sealIfDue(isUrgent: Bool) -> Bool {
+        // While the store is away, fewer and larger objects are uploaded sooner afterwards.
+        let interval = spool.hasWaitingLog ? max(settings.intervalMilliseconds, 60_000) : settings.intervalMilliseconds
+        if isUrgent || Clock.steadyMilliseconds() - sealedAt >= interval { seal() }
+        return spool.hasWaitingLog
+    }
+
+    /// The next bytes that count follow a mark.
+    mutating func close(forgettingLog: Bool = false) {
+        seal()
+        segment = nil
+        guard forgettingLog else { return }
+        position.forgetLog()
+        save(syncing: true)
+    }
+
+    private mutating func apply(_ mark: Mark, isOwn: Bool) {
+        position.owner = mark.note?.owner ?? position.owner
+        if segment?.timeline != mark.timeline {
+            close(forgettingLog: mark.timeline == 0)
+            guard mark.timeline != 0 else { return }
+            if isOwn { spool.releaseHeld() }
+            segment = Segment(timeline: mark.timeline, isOwn: isOwn, offsets: mark.offset..<mark.offset)
+            position.add(Marker.Lineage(timeline: mark.timeline, history: mark.history))
+            save(syncing: true)
+        }
+        advance(to: mark.time, wallTime: mark.wallTime)
+        segment?.serial = mark.serial
+        segment?.notes += mark.note?.encoded ?? []
+    }
+
+    private mutating func append(_ range: Range<Int64>, of stretch: Stretch) {
+        guard segment != nil, !range.isEmpty else { return }
+        let isWhole = stretch.forEachPiece(of: range) { bytes in
+            guard loss == nil else { return }
+            do { try append(bytes) } catch { lose("\(error)") }
+        }
+        if !isWhole { lose("the disk of \(spool.folder) is too slow") }
+        if loss != nil { segment?.offsets = range.upperBound..<range.upperBound }
+    }
+
+    private mutating func append(_ bytes: Bytes) throws {
+        if (segment?.offsets.count ?? 0) + bytes.count > ObjectName.partByteCount { seal() }
+        guard var open = segment else { return }
+        guard spool.logByteCount + open.offsets.count + bytes.count <= settings.spoolByteLimit else {
+            throw ArchiveError("the log that waits for its upload has reached archive-spool-size")
+        }
+        if open.file == nil {
+            let name = "open+" + Spool.file(of: open.name, isHeld: !open.isOwn)
+            open.file = (name, try spool.create(name))
+            segment = open
+        }
+        try Files.write(bytes, to: open.file?.descriptor ?? -1)
+        segment?.offsets = open.offsets.lowerBound..<open.offsets.upperBound + Int64(bytes.count)
+        // A small spool must not fill within one interval.
+        if open.offsets.count > settings.spoolByteLimit / 4 { seal() }
+    }
+
+    private mutating func lose(_ reason: String) {
+        guard loss == nil else { return }
+        seal()
+        loss = reason
+        // After a crash, the archive must not pass for complete.
+        save(syncing: false)
+    }
+
+    private mutating func seal() {
+        sealedAt = Clock.steadyMilliseconds()
+        guard let open = segment, open.file != nil || loss == nil && open.time > open.sealedTime else { return }
+        var next = open
+        (next.file, next.sealedTime, next.offsets) = (nil, open.time, open.offsets.upperBound..<open.offsets.upperBound)
+        segment = next
+        if let descriptor = open.file?.descriptor, descriptor >= 0 {
+            // A failed write may have left a part.
+            ftruncate(descriptor, open.offsets.count)
+            Glibc.close(descriptor)
+        }
+        do throws(SystemError) {
+            if !open.notes.isEmpty {
+                try spool.add(
+                    open.notes,
+                    as: ObjectName(.notes(serial: open.serial), of: open.timeline, at: open.time),
+                    isHeld: !open.isOwn
+                )
+            }
+            segment?.notes = []
+            if let file = open.file {
+                try spool.add(file.name, as: open.name, isHeld: !open.isOwn)
+            } else {
+                try spool.add([], as: open.name, isHeld: !open.isOwn)
+            }
+        } catch {
+            loss = "\(error)"
+        }
+        save(syncing: false)
+    }
+
+    private mutating func save(syncing: Bool) {
+        if let segment {
+            position.time = max(position.time, segment.time)
+            position.own = segment.isOwn && loss == nil ? (segment.timeline, segment.offsets.upperBound) : nil
+        }
+        // A file with an older position would hide a gap.
+        do { try position.save(in: spool, syncing: syncing) } catch { Files.remove(spool.path(SpoolPosition.file)) }
+    }
+}

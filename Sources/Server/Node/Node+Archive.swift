@@ -1,0 +1,21 @@
+// Gives the archiver the facts of its node.
+
+package import ApusArchive
+package import ApusArchiver
+internal import ApusCluster
+internal import ApusCoordination
+internal import ApusEngine
+internal import ApusProtocol
+internal import Synchronization
+
+extension Node: ArchiverHost {
+    package var clusterIdentity: (cluster: String, node: String)? { cluster?.servingIdentity.withLock { $0 } }
+
+    package var definitionsVersion: Int {
+        users.withLock { $0.version } &+ Int(truncatingIfNeeded: sharedState.table.withLock { $0.digest })
+    }
+
+    package var definitions: Definitions {
+        Definitions(users: users.withLock { $0 }.file, sharedTable: sharedState.table.withLock { $0 }.file)
+    }
+}

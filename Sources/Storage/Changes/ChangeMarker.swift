@@ -1,0 +1,23 @@
+// Lets a floor above add marks to the change log, and keep its bytes. The archive does both.
+
+package import ApusProtocol
+
+/// Thread: any. The log is locked during all calls but the last three.
+package protocol ChangeMarker: AnyObject, Sendable {
+    /// Whether the next bytes of a primary need a mark before them. Each change asks this.
+    var isDue: Bool { get }
+    /// Returns a command for replicas.
+    func mark(at offset: Int64, in history: ReplicationHistory) -> [UInt8]
+    /// The next bytes go into this block.
+    func didAdd(_ block: ChangeBlock)
+    /// The log has lost its bytes, and goes on at another offset or with other data.
+    func didJump(from end: Int64, to start: Int64)
+    /// A snapshot begins here, so a reader may lack all that came before.
+    func didBeginSnapshot()
+
+    /// As in `ChangeRecorder`.
+    func follow(record: Bytes)
+    func willRecordFlush()
+    /// Returns when the bytes so far would survive the end of the process. The append-only file gets them next.
+    func save()
+}
