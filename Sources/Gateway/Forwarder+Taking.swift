@@ -48,9 +48,8 @@ extension Forwarder {
         watches.releaseIfEnded(by: router)
         let refusal = Gateway.refusal(under: topology.map)
         let isAcrossShards = gateway.isAcrossShards(first.command, first.arguments)
-        // The executor has counted a command that it has undone.
-        if !isUndone, refusal != nil || isAcrossShards || !first.command.fitsBatch {
-            counted = ForwardedCommand(first, of: session, shard)
+        if isUndone || refusal != nil || isAcrossShards || !first.command.fitsBatch {
+            counted = ForwardedCommand(first, of: session, shard, isUndone: isUndone)
         }
         if let refusal {
             if first.command.runsTransaction { executor.endTransaction(session) }

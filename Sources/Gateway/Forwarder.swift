@@ -63,6 +63,8 @@ package final class Forwarder {
     var counted: ForwardedCommand?
     /// See `RemoteOptions.commandNumber`.
     var splitCommandNumber: UInt32?
+    /// See `RemoteOptions.isRepeated`.
+    var repeatsReads = false
     /// Whether the job waits for keys or replicas.
     package private(set) var isBlocked = false
 
@@ -169,7 +171,7 @@ package final class Forwarder {
 
     private func endJob() {
         job.take()?.end(self)
-        splitCommandNumber = nil
+        (splitCommandNumber, repeatsReads) = (nil, false)
         cancelTimer()
         gateway.heldByteCount -= requestByteCount + replyByteCount
         assert(gateway.heldByteCount >= 0)

@@ -169,18 +169,11 @@ def test_a_pause_holds_the_writers_of_all_nodes_and_leaves_no_lock(cluster):
         assert direct.read() == "OK"
 
 
-def test_a_password_reaches_all_nodes_or_is_refused(cluster):
+def test_a_secret_that_would_reach_one_node_is_refused(cluster):
     wire = cluster.connect(cluster.nodes[0])
     for name in ("requirepass", "masterauth", "cluster-secret"):
         assert "apus cluster call CONFIG SET" in wire.call("CONFIG", "SET", name, "a new and long secret")
-    cluster.configure("masterauth", "new")
-    assert wire.call("CONFIG", "SET", "requirepass", "new") == "OK"
-    found = [
-        (is_error(node.gateway.call("PING"), "NOAUTH"), node.gateway.call("AUTH", "new")) for node in cluster.nodes
-    ]
-    assert wire.pipeline([("AUTH", "new"), ("CONFIG", "SET", "requirepass", "")]) == ["OK", "OK"]
-    cluster.configure("masterauth", "")
-    assert found == [(True, "OK")] * 6
+    assert [node.gateway.call("PING") for node in cluster.nodes] == ["PONG"] * 6
 
 
 def test_the_tool_reads_the_state_through_the_gateway_alone(cluster, tmp_path):

@@ -105,6 +105,7 @@ public final class Call {
     /// The numbers of lookups by `read` and `peek` that have found the key (hits) or not (misses).
     public private(set) var hitCount: Int64 = 0
     public private(set) var missCount: Int64 = 0
+    private var reportsMisses = true
     /// Whether lookups count as accesses. CLIENT NO-TOUCH turns this off.
     public var notesAccess = true
     /// Whether changes must be reported, for example because clients watch, track or wait for keys, changes are
@@ -281,7 +282,7 @@ public final class Call {
     public func read(_ key: Key) -> Entry? {
         guard let entry = lookUp(key) else {
             missCount &+= 1
-            notify(.miss, key)
+            if reportsMisses { notify(.miss, key) }
             return nil
         }
         hitCount &+= 1
@@ -294,7 +295,7 @@ public final class Call {
     public func peek(_ key: Key, reportsMiss: Bool = true) -> Entry? {
         guard let entry = withKeyspace(of: key, { $0.lookUp(key, in: database, touching: false) }) else {
             missCount &+= 1
-            if reportsMiss { notify(.miss, key) }
+            if reportsMiss, reportsMisses { notify(.miss, key) }
             return nil
         }
         hitCount &+= 1
@@ -336,6 +337,14 @@ public final class Call {
     public func set(_ key: Key, to number: Int64, expiry: ExpiryRule = .discard, _ event: KeyEvent) {
         let isNew = withKeyspace(of: key) { $0.set(key, in: database, to: number, expiry: expiry) }
         didChange(key, event, isNew: isNew)
+    }
+
+    /// Unless `counts`, the reads of `body` are neither hits nor misses.
+    @inline(__always)
+    package func countingReads<Result>(_ counts: Bool, _ body: () -> Result) -> Result {
+        let former = (hitCount, missCount, exchange(&reportsMisses, with: counts))
+        defer { if !counts { (hitCount, missCount, reportsMisses) = former } }
+        return body()
     }
 
     public func resetStatistics() { (hitCount, missCount) = (0, 0) }

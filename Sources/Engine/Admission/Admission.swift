@@ -20,9 +20,11 @@ struct Admission {
             if let refusal = sessionRefusal(of: work.command, work.session) ?? denial(of: work) {
                 return .refuse(refusal)
             }
-            // This pause comes first, because it also holds the requests that would be forwarded.
+            // This pause comes first, because it also holds the requests that would be forwarded. The share of
+            // a command passes, because its entry node has admitted the whole.
             if executor.obstacles.contains(.paused), work.session.replyMode != .forbidden,
-                executor.adopted.isPausedByGateway(work.flags, at: executor.now)
+                executor.adopted.isPausedByGateway(work.flags, at: executor.now),
+                work.session.router?.role(of: work.command, isQueued: true) != .copy
             {
                 work.session.isPostponedToBlock = work.command.flags.contains(.blocking)
                 return .postpone(.pause)

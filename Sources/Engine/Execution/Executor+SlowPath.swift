@@ -129,7 +129,9 @@ extension Executor {
             if !obstacles.isEmpty { readCounter() }
             let showsExpiredKeys = obstacles.contains(.importSource) && showExpiredKeys()
             defer { if showsExpiredKeys { restoreExpiryMode() } }
-            return keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }
+            return call.countingReads(!obstacles.contains(.repeatsReads)) {
+                keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }
+            }
         }
         if case .postponed = interruption { return interruption }
         if frame.wasUndone {
@@ -139,7 +141,7 @@ extension Executor {
         }
         if self.obstacles.contains(.measured) {
             logger.noteRequest(command, arguments, session)
-            keyMeter.sampleKeys(of: command, arguments, session)
+            if !obstacles.contains(.repeatsReads) { keyMeter.sampleKeys(of: command, arguments, session) }
         }
         if obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }
         if obstacles.contains(.reportsAges) {

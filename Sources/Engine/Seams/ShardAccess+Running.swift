@@ -12,7 +12,7 @@ extension ShardAccess {
         executor.settle()
         let mark = reply.mark
         executor.frame.beginReply(at: mark)
-        let postponement = body()
+        let postponement = executor.call.countingReads(!session.obstacles.contains(.repeatsReads), body)
         executor.call.restore(TransactionCommands.exec, request)
         if let postponement {
             reply.rewind(to: mark)

@@ -138,6 +138,8 @@ open class Session {
         static let tracksReads = Obstacles(rawValue: 1 << 18)
         /// The router wants the `KeyAges` of each command.
         package static let reportsAges = Obstacles(rawValue: 1 << 21)
+        /// The commands have run before, so their hits and misses do not count.
+        package static let repeatsReads = Obstacles(rawValue: 1 << 22)
 
         // The following obstacles apply to all clients of a worker.
 

@@ -118,15 +118,25 @@ public final class KeyTracker {
     /// Tells clients that `key` has changed. Its partition is locked.
     func trackChange(of key: Key, _ observers: KeyObservers) {
         let changer = trackers.retryingSessionID ?? executor.session?.id
-        if !observers.tracked.isEmpty { invalidate(HashableBytes(key.bytes), observers, changer: changer) }
+        if !observers.tracked.isEmpty {
+            let readers = invalidate(HashableBytes(key.bytes), observers, changer: changer)
+            // Across shards, a read may have seen this change before its commit, and NOLOOP hides that the key is forgotten.
+            if executor.isInTransaction, let session = executor.session, session.isRemote,
+                ignoresOwnChanges(session.id), readers.contains(session.sessionAddress)
+            {
+                remember(key, for: session.sessionAddress)
+            }
+        }
         if executor.adopted.isBroadcasting { executor.frame.changedKeys.note(key.bytes.array, changer: changer) }
     }
 
-    private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) {
-        core.invalidate(key, observers, changer: changer) { message, worker in
+    @discardableResult
+    private func invalidate(_ key: HashableBytes, _ observers: KeyObservers, changer: Int64?) -> [SessionAddress] {
+        let readers = core.invalidate(key, observers, changer: changer) { message, worker in
             if !trackers.holdBack(message, to: worker) { executor.post(message, to: worker) }
         }
         if observers.tracked.isEmpty { executor.observersDidChange(of: observers.partition) }
+        return readers
     }
 
     /// Tells the clients with BCAST about the changes since the last call.
@@ -236,15 +246,16 @@ public final class KeyTracker {
 }
 
 extension Core {
-    /// Forgets a key, and tells the clients that have read it.
+    /// Forgets a key, and tells the clients that have read it. Returns these.
+    @discardableResult
     func invalidate(
         _ key: HashableBytes,
         _ observers: KeyObservers,
         changer: Int64?,
         _ post: (Message, _ worker: Int) -> Void
-    ) {
+    ) -> [SessionAddress] {
         let clients = observers.tracked.remove(key, trackingTotals)
-        guard !clients.isEmpty else { return }
+        guard !clients.isEmpty else { return [] }
         let invalidation = Invalidation([key.bytes])
         for client in clients {
             post(
@@ -256,6 +267,7 @@ extension Core {
                 client.worker
             )
         }
+        return Array(clients)
     }
 
     /// Tells clients that a key was evicted, or that the key or some of its fields have expired. Its partition is

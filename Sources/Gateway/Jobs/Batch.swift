@@ -61,6 +61,8 @@ final class Batch: GatewayJob {
     private var round: ReadRound?
     /// The rounds in which `nextPart` has failed.
     private var failedRoundCount = 0
+    /// The parts before this one have been in a round.
+    private var readEnd = 0
     /// The topology by which its commands were split.
     private var topology: Topology?
     /// Set when the batch sends one part at a time.
@@ -105,7 +107,7 @@ final class Batch: GatewayJob {
         replies.removeAll()
         if !scripts.isEmpty { scripts = [] }
         crossShardJob.take()?.end(client)
-        (kind, round, failedRoundCount, spansShards) = (.step, nil, 0, false)
+        (kind, round, failedRoundCount, readEnd, spansShards) = (.step, nil, 0, 0, false)
         if retries != nil || leadingError != nil {
             leadingError = nil
             retries = nil
@@ -144,9 +146,17 @@ final class Batch: GatewayJob {
         let (map, isStrict) = (client.gateway.topology.map, plan.isStrict)
         while nextPart < plan.parts.count {
             let part = plan.parts[nextPart]
+            if client.repeatsReads, nextPart >= readEnd {
+                guard inFlight.isEmpty else { return }
+                client.repeatsReads = false
+            }
             if inFlight.isEmpty, plan.isStrictRead(nextPart) {
                 let reads = plan.readsOfSeveralShards(from: nextPart, commandLimit: client.readWindow.commandCount, map)
-                if crossShardJob == nil, let reads, beginRound(reads, client) { return }
+                if crossShardJob == nil, let reads,
+                    beginRound(client.repeatsReads ? reads.clamped(to: 0..<readEnd) : reads, client)
+                {
+                    return
+                }
                 if part.isPiece {
                     guard runAcrossShards(client, early) else { return }
                     continue
@@ -166,6 +176,7 @@ final class Batch: GatewayJob {
 
     private func sendAlone(_ client: Forwarder, _ early: ReplyBuffer?) {
         assert(inFlight.isEmpty, "after a failure, one part is sent at a time")
+        client.repeatsReads = false
         while let index = plan.parts[nextPart...].firstIndex(where: \.isUnsent) {
             nextPart = index
             guard requiredStream == nil || isUndone else { return giveUp(nil) }
@@ -269,7 +280,7 @@ final class Batch: GatewayJob {
             else { return false }
             plan.parts[index].next = lane(of: stream)
         }
-        for lane in lanes where !lane.stream.ages.isEmpty { lane.stream.ages = [] }
+        for lane in lanes where !lane.stream.ages.isEmpty { lane.stream.ages = [:] }
         var options = RemoteOptions()
         options.reportsAges = true
         round = ReadRound(parts, client.gateway.executor.host)
@@ -286,10 +297,12 @@ final class Batch: GatewayJob {
         let first = round.parts.lowerBound
         let acceptedCount = nextPart > first ? plan.parts[nextPart - 1].operation - plan.parts[first].operation + 1 : 0
         client.readWindow.noteRound(acceptedCount: acceptedCount, isComplete: isComplete)
-        failedRoundCount = nextPart > first ? 0 : failedRoundCount + 1
+        failedRoundCount =
+            nextPart > first ? 0 : round.isSlow(client.gateway.executor.host) ? Self.roundLimit : failedRoundCount + 1
         guard nextPart < round.parts.upperBound else { return true }
 
         client.gateway.counters.repeatedReadCount += 1
+        (readEnd, client.repeatsReads) = (max(readEnd, round.parts.upperBound), true)
         for index in nextPart..<round.parts.upperBound {
             if case .answered(_, let range) = plan.parts[index].state { client.didConsume(byteCount: range.count) }
             plan.parts[index].state = .unsent

@@ -67,8 +67,8 @@ struct BatchPlan {
     func runsScript(_ part: Part) -> Bool { operations[part.operation].command.flags.contains(.runsScript) }
     func hasOneSlot(_ part: Part) -> Bool { part.keys.isEmpty || slots(of: part).allSatisfy { $0 == part.slot } }
 
-    func part(_ index: Int, has slot: Int) -> Bool {
-        parts[index].slot == slot || slots(of: parts[index]).contains(slot)
+    func part(_ index: Int, hasSlot isChosen: (Int) -> Bool) -> Bool {
+        isChosen(parts[index].slot) || slots(of: parts[index]).contains(where: isChosen)
     }
 
     func isStrictRead(_ index: Int) -> Bool { operations[parts[index].operation].isStrictRead }

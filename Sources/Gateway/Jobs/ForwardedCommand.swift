@@ -11,7 +11,12 @@ struct ForwardedCommand {
     /// Those of an EXEC, which MONITOR shows after its commands.
     private var words: OwnedArguments?
 
-    init(_ request: ParsedRequest, of session: Session, _ shard: ShardAccess) {
+    /// Whether the executor has counted it, up to the script that it has undone.
+    private let isUndone: Bool
+
+    init?(_ request: ParsedRequest, of session: Session, _ shard: ShardAccess, isUndone: Bool) {
+        guard !isUndone || request.command.runsTransaction else { return nil }
+        self.isUndone = isUndone
         command = request.command
         transaction = command.runsTransaction ? session.transaction : nil
         guard shard.isMonitored else { return }
@@ -23,11 +28,13 @@ struct ForwardedCommand {
     }
 
     func count(_ reply: Bytes, of session: Session, _ shard: ShardAccess) {
-        shard.count(forwarded: command, reply: reply)
+        if !isUndone { shard.count(forwarded: command, reply: reply) }
+        var isCounted = isUndone
         guard var rest = transaction?.queued[...] else { return }
         if !reply.isError, !reply.isNull {
             reply.forEachElement { reply in
                 guard let queued = rest.popFirst() else { return }
+                guard !isCounted else { return isCounted = !queued.command.flags.contains(.runsScript) }
                 shard.count(forwarded: queued.command, reply: reply)
                 if shard.isMonitored { shard.show(forwarded: queued.command, queued.arguments.arguments, of: session) }
             }

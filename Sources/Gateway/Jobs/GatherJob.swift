@@ -14,7 +14,7 @@ package struct MemberReplies {
         package let isPrimary: Bool
         /// Nil if it has not answered.
         package var reply: [UInt8]?
-        /// Whether it may run although it has not answered. A member that takes no connection counts as down.
+        /// Whether it may run although it has not answered. A member that refuses connections counts as down.
         package var isInDoubt = false
     }
 
@@ -92,6 +92,7 @@ final class GatherJob: GatewayJob {
         guard stream == nil else { return false }
         guard let stream = client.stream(to: member.index), stream.node == member.id else {
             client.wake(at: gateway.now + 1)
+            replies.members[place].isInDoubt = link.hasTimedOut
             // A member that is back answers the next attempt within a moment.
             return link.hasFailed && link.openingMilliseconds ?? .max > 100
         }

@@ -30,15 +30,20 @@ final class InfoJob: GatewayJob {
         let (replies, missingCount) = broadcast.results
         let sections = replies.map(Self.lines).filter { $0.first == Self.heading[...] }
         var lines = own[...start] + KeyspaceSums(sections.joined()).lines.map { $0[...] }
-        if case let count = missingCount + replies.count - sections.count, count > 0 {
-            lines += ["", "# Missing", "keyspace_missing_shards:\(count)"]
-        }
+        lines += Self.missing(shardCount: missingCount + replies.count - sections.count, client.gateway)
         lines += own[start...].drop { !$0.isEmpty }
         reply.verbatim(lines.joined(separator: "\r\n"))
         return true
     }
 
     func end(_ client: Forwarder) { broadcast.end(client) }
+
+    /// While a member is too old for the view of the cluster, the counters lack all other nodes.
+    private static func missing(shardCount: Int, _ gateway: Gateway) -> [Substring] {
+        let nodeCount = gateway.settings.view == .cluster ? gateway.topology.map.members.count - 1 : 0
+        let fields = [("missing_nodes", nodeCount), ("keyspace_missing_shards", shardCount)].filter { $1 > 0 }
+        return fields.isEmpty ? [] : ["", "# Missing"] + fields.map { "\($0):\($1)" }
+    }
 
     /// Returns no lines for an error.
     private static func lines(of reply: [UInt8]) -> [Substring] {

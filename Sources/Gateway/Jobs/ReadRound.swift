@@ -60,7 +60,7 @@ struct ReadRound {
                 guard case .answered(let lane, let range) = plan.parts[index].state else { return }
                 let stream = stream(lane)
                 isYoung =
-                    isYoung || stream.ages.contains { $0.microseconds <= needed && plan.part(index, has: $0.slot) }
+                    isYoung || !stream.ages.isEmpty && plan.part(index) { stream.ages[$0] ?? .max <= needed }
                 if isYoung, stream.reply(at: range).errorKind?.isRefusal == true { isRefused = true }
             }
             // A refusal shows no data, and may have waited for `gateway-timeout`.
@@ -71,6 +71,9 @@ struct ReadRound {
             isSpoiled = isYoung
         }
     }
+
+    /// Whether another round would be a waste, because it would take as long.
+    func isSlow(_ clock: any ExecutorHost) -> Bool { neededAge(clock) > KeyAges.horizonMicroseconds / 20 }
 
     /// The margin covers the resolution of the clocks, and their rates: a time service may slew each by a twelfth.
     private func neededAge(_ clock: any ExecutorHost) -> Int64 {

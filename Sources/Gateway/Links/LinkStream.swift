@@ -26,7 +26,7 @@ final class LinkStream: StreamEnd {
     var isOrdinary = false
     var isFeed = false
     /// The young keys of the present `ReadRound`.
-    var ages: [KeyAge] = []
+    var ages: [Int: UInt32] = [:]
     /// The bytes that were removed from the start of `received`.
     private(set) var discardedCount = 0
 
@@ -70,7 +70,9 @@ final class LinkStream: StreamEnd {
             send(.profile, profile.encoded)
         }
         var options = options
-        if link.version >= .third, !isFeed { options.commandNumber = forwarder.splitCommandNumber }
+        if link.version >= .third, !isFeed {
+            (options.commandNumber, options.isRepeated) = (forwarder.splitCommandNumber, forwarder.repeatsReads)
+        }
         if exchange(&self.options, with: options) != options { send(.options, options.encoded) }
         if forwarder.session.hasHungUp { tellHangUp() }
         if forwarder.session.cachesKeys, isOrdinary, let tracking = forwarder.session.tracking {

@@ -35,6 +35,9 @@ final class OutgoingLink {
     private(set) var isSilent = false
     /// Whether the last connection or attempt has failed.
     private(set) var hasFailed = false
+    /// Whether it has failed because the node is silent. Such a node may still run.
+    var hasTimedOut: Bool { hasFailed && failure == Self.silence }
+    private static let silence = "it does not answer"
     /// Whether the node has had slots, and has lost all of them.
     var isReplaced = false
     /// Whether it has not answered since `probe`. It takes no requests meanwhile.
@@ -99,7 +102,7 @@ final class OutgoingLink {
     var isRefused: Bool { refusalCount >= Self.refusalLimit }
     /// Why the link takes no requests, or has ended.
     var problem: String {
-        "the node at bus address \(address.description) cannot be used: \(isSilent ? "it does not answer" : failure)"
+        "the node at bus address \(address.description) cannot be used: \(isSilent ? Self.silence : failure)"
     }
 
     // MARK: Streams
@@ -227,7 +230,7 @@ final class OutgoingLink {
         case .time: gateway.clock.observe(frame)
         case .age:
             guard let age = KeyAge(frame.payload) else { return ending = "it has sent invalid bytes" }
-            streams[frame.stream]?.ages.append(age)
+            streams[frame.stream]?.ages.merge([age.slot: age.microseconds], uniquingKeysWith: min)
         case .publish where isOpen:
             // The client may have left meanwhile.
             var reader = WireReader(frame.payload)
@@ -272,7 +275,7 @@ final class OutgoingLink {
         case .opening(_, let since):
             if gateway.now - since > 2 * Self.quietMilliseconds {
                 hasFailed = true
-                failure = "it does not answer"
+                failure = Self.silence
             }
             if gateway.now - since > Self.openingMilliseconds { close(because: failure) }
         case .open(let multiplexer):
@@ -300,7 +303,7 @@ final class OutgoingLink {
         handle(.readable)
         guard let pingedAt, gateway.now - pingedAt >= Self.quietMilliseconds else { return }
         guard gateway.now - pingedAt < max(gateway.timeout, Self.leastSilenceMilliseconds) else {
-            return close(because: "it does not answer")
+            return close(because: Self.silence)
         }
         let wasSilent = exchange(&isSilent, with: true)
         for stream in streams.valuesByKey where stream.owesWork || !wasSilent { stream.alertClient() }

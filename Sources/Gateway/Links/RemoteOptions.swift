@@ -17,6 +17,8 @@ struct RemoteOptions: Equatable {
 
     /// Whether a read is preceded by a `KeyAge` if one of its keys is young.
     var reportsAges = false
+    /// Whether the keys were read for the same commands before, so that their hits and misses do not count again.
+    var isRepeated = false
     /// Whether a command about the whole cluster answers with this node's share.
     var wantsShare = false
     /// Whether the commands run as on the ordinary port. This cannot be taken back.
@@ -33,6 +35,7 @@ struct RemoteOptions: Equatable {
         reportsAges = flags & 4 != 0
         wantsShare = flags & 8 != 0
         isOrdinary = flags & 16 != 0
+        isRepeated = flags & 64 != 0
         commandNumber = flags & 32 != 0 && bytes.count >= 9 ? bytes.word32(at: bytes.count - 4) : nil
         waitedMilliseconds = bytes.count >= 5 ? bytes.word32(at: 1) : 0
         expectedSlots = bytes.count >= 13 ? SlotDigest(value: bytes.word64(at: 5)) : nil
@@ -46,7 +49,7 @@ struct RemoteOptions: Equatable {
                 bytes.append(UInt8(truncatingIfNeeded: number >> shift))
             }
         }
-        let flags: UInt8 = (isAsking ? 1 : 0) | (onlyWaits ? 2 : 0) | (reportsAges ? 4 : 0)
+        let flags: UInt8 = (isAsking ? 1 : 0) | (onlyWaits ? 2 : 0) | (reportsAges ? 4 : 0) | (isRepeated ? 64 : 0)
         append(flags | (wantsShare ? 8 : 0) | (isOrdinary ? 16 : 0) | (commandNumber == nil ? 0 : 32) as UInt8)
         append(waitedMilliseconds)
         if let expectedSlots { append(expectedSlots.value) }

@@ -70,6 +70,7 @@ final class EntryRouter: SessionRouter {
         guard let client else { return }
         switch event {
         case .optionsChanged: client.needFeeds().trackingDidChange()
+        case .invalidated(let keys?): client.feeds?.tracking?.add(InvalidatedKeys(keys: keys))
         // This node is emptied. A client that has remote sessions hears of a flush from them.
         case .invalidated where client.feeds?.tracking?.hasSources == false: client.feeds?.tracking?.add(.all)
         case .invalidated, .lostTarget: return

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusTransactions
 
@@ -11,11 +12,9 @@ final class RemoteRouter: SessionRouter {
     var options = RemoteOptions() {
         didSet {
             if options.isOrdinary { (session.router, session.ownTable) = (nil, nil) }
-            if options.reportsAges {
-                session.obstacles.insert(.reportsAges)
-            } else {
-                session.obstacles.remove(.reportsAges)
-            }
+            session.obstacles.subtract([.reportsAges, .repeatsReads])
+            if options.reportsAges { session.obstacles.insert(.reportsAges) }
+            if options.isRepeated { session.obstacles.insert(.repeatsReads) }
         }
     }
     /// Nil after its end. A weak reference would slow down each use of the remote session.
@@ -100,8 +99,11 @@ final class RemoteRouter: SessionRouter {
     private func needsOwner(_ command: Command) -> Bool { command.routing.needsOwner || options.expectedSlots != nil }
 
     private func hasKey(of command: Command, _ arguments: Arguments) -> Bool {
-        command.allKeyPositions(in: arguments).contains {
-            shard.contains(KeyName(arguments[$0].array, in: session.database))
+        let needed = command.leastMovedCount(arguments)
+        return command.allKeyPositions(in: arguments).contains {
+            shard.withEntry(KeyName(arguments[$0].array, in: session.database)) { entry, keyspace in
+                entry.type != .list || ListValue(entry, in: keyspace).count >= needed
+            } == true
         }
     }
 
@@ -146,5 +148,14 @@ final class RemoteRouter: SessionRouter {
         shard.dismiss(command, of: session, showsData: redirect.kind == .ask || redirect.kind == .splitSlot)
         RemoteNotice.redirect(redirect).encoded.withBytes(shard.reply.append)
         return .elsewhere
+    }
+}
+
+extension Command {
+    /// The elements that a list needs so that the command takes any.
+    fileprivate func leastMovedCount(_ arguments: Arguments) -> Int64 {
+        guard traits.contains(.movesElements), arguments.count >= 8, arguments[arguments.count - 3].isWord("EXACTLY")
+        else { return 1 }
+        return parseInteger(arguments[arguments.count - 2]) ?? 1
     }
 }

@@ -73,9 +73,14 @@ final class CrossShardJob: GatewayJob {
             transport.scripts += gateway.scripts(for: command, arguments)
         }
         coordinator =
-            request.hasUndeclaredKeys
+            request.hasUndeclaredKeys || queuedCount != nil && Self.onlyPop(commands.map(\.0))
             ? .scripts(ScriptCoordinator(request, for: client.session, shard, gateway.coordination))
             : .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
+    }
+
+    /// Consumers repeat such commands while their queues are empty. Run as a script, they then write no log.
+    private static func onlyPop(_ commands: [Command]) -> Bool {
+        commands.allSatisfy { $0.canBeUndone && $0.keys.first?.flags.isSuperset(of: [.access, .delete]) == true }
     }
 
     deinit { table.drivenCount.subtract(1, ordering: .relaxed) }

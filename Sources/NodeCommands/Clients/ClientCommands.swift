@@ -392,7 +392,15 @@ enum ClientCommands {
                 reply.error("ERR No such client")
             }
         }
-        if call.seesCluster { return call.askMembers { write($0.all.sum, to: $1) } }
+        if call.seesCluster {
+            let namesOne =
+                call.arguments.count == 3
+                || call.arguments.count == 4 && (call.arguments[2].isWord("ID") || call.arguments[2].isWord("ADDR"))
+            return call.askMembers { shares, reply in
+                if let error = shares.incompleteness, !namesOne || shares.all.sum == 0 { return reply.error(error) }
+                write(shares.all.sum, to: reply)
+            }
+        }
         let matches: @Sendable (Client) -> Bool
         if call.arguments.count == 3 {
             let (address, isVisible) = (call.arguments[2].text, Client.visibility(to: call.session))

@@ -22,7 +22,8 @@ enum ClusterMerges {
             "hotkeys|stop", "hotkeys|reset", "memory|purge", "acl|load", "acl|save":
             change
         case "client|list": clients
-        case "client|unblock": { $1.integer($0.all.sum) }
+        case "client|unblock":
+            { if $0.all.sum == 0, let error = $0.incompleteness { $1.error(error) } else { $1.integer($0.all.sum) } }
         case "lastsave": { $1.integer($0.ofPrimaries.map(\.number).min() ?? 0) }
         case "latency|histogram": histograms
         case "memory|stats": { MemoryStatistics(sumOf: $0.ofPrimaries).write(to: $1) }

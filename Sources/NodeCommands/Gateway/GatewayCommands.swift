@@ -80,7 +80,10 @@ enum GatewayCommands {
             }
             let isAlone = call.executor.slotMap?.members.count ?? 1 == 1
             if !isAlone, let name = directives.lazy.compactMap({ $0?.name }).first(where: secretNames.contains) {
-                return try setSecret(name, call)
+                let words = name == "requirepass" ? "requirepass NEW masterauth NEW" : "\(name) NEW"
+                return call.reply.error(
+                    "ERR \(name) must be the same on all nodes, and a secret does not cross the bus. Set it with `apus cluster call CONFIG SET \(words)`"
+                )
             }
             let isShared = directives.map { $0 != nil && $0?.obstacleToSharing == nil }
             if !isShared.contains(false) { return share(call) }
@@ -96,33 +99,6 @@ enum GatewayCommands {
     private static let secretNames: Set<String> = [
         "requirepass", "masterauth", "masteruser", "cluster-secret", "cluster-secret-previous",
     ]
-
-    /// A secret must not cross the bus. But `requirepass` is the password of the default user, whose hash may.
-    private static func setSecret(_ name: String, _ call: Call) throws(CommandError) {
-        guard name == "requirepass" else {
-            return call.reply.error(
-                "ERR \(name) must be the same on all nodes, and a secret does not cross the bus. Set it with `apus cluster call CONFIG SET \(name) ...`"
-            )
-        }
-        guard call.arguments.count == 4 else {
-            throw .text(
-                "ERR On the gateway, requirepass needs a call of its own. `apus cluster call CONFIG SET ...` sets several secrets on all nodes"
-            )
-        }
-        let (password, node) = (call.arguments[3].array, call.node)
-        let hasReplicas = call.executor.slotMap?.members.contains { $0.primary != nil } == true
-        let isNodesLogin = [[], User.defaultName].contains(call.configuration.primaryUser)
-        guard !hasReplicas || !isNodesLogin || password.isEmpty || password == call.configuration.primaryPassword else {
-            throw .text(
-                "ERR The replicas could not log in with their masterauth any more. Set both on all nodes: `apus cluster call CONFIG SET requirepass NEW masterauth NEW`"
-            )
-        }
-        let rules = [Array("resetpass".utf8), password.isEmpty ? Array("nopass".utf8) : [UInt8(ascii: ">")] + password]
-        EverywhereCommand.share(.user(User.defaultName, rules: rules), for: call) { _, report, reply in
-            node.configuration.withLock { $0.requirePass = password }
-            if let error = report.errorReply { reply.error(error) } else { reply.ok() }
-        }
-    }
 
     /// Applies the command to all members, and replies as a stand-alone server does.
     private static func share(_ call: Call) {

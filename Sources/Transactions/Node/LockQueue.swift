@@ -87,7 +87,11 @@ struct LockQueue {
     mutating func release(_ locks: LockSet, at now: Int64) {
         locked.remove(locks)
         guard awaited.overlaps(locks) else { return }
-        for ticket in exchange(&front, with: []).sorted() { callIfFree(ticket, at: now) }
+        // Commands come first. After a transaction, they would all have to wait again.
+        let waiting = exchange(&front, with: []).sorted()
+        for holds in [false, true] {
+            for ticket in waiting where queue[ticket]?.holds == holds { callIfFree(ticket, at: now) }
+        }
     }
 
     mutating func leave(_ waiter: SessionAddress, at now: Int64) {
