@@ -155,9 +155,11 @@ let package = Package(
             on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "System", "Server", "Admin"],
             settings: small
         ),
+        floor("Extraction", on: belowServer + ["Server", "NodeCommands", "Admin"]),
         .target(
             name: module("ClusterTool"),
-            dependencies: modules(["Protocol", "Cluster", "System", "Admin"]) + [argumentParser],
+            dependencies: modules(["Protocol", "Cluster", "Configuration", "System", "Admin", "Archive", "Extraction"])
+                + [argumentParser],
             path: "Sources/ClusterTool",
             swiftSettings: rules + small
         ),

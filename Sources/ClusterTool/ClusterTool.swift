@@ -1,4 +1,4 @@
-// `apus cluster`: the command line of the tools in `Admin`.
+// `apus cluster` and `apus archive`: the command line of the tools in `Admin` and `Extraction`.
 
 internal import ApusAdmin
 internal import ApusProtocol
@@ -8,14 +8,20 @@ internal import Glibc
 
 package enum ClusterTool {
     /// Runs the tool and exits. `arguments` are the words after `cluster`.
-    package static func run(_ arguments: [String]) -> Never {
+    package static func run(_ arguments: [String]) -> Never { run(Root.self, withLongOptions(arguments)) }
+
+    package static func runArchive(_ arguments: [String]) -> Never { run(ArchiveRoot.self, arguments) }
+
+    package static func checkBackup(_ arguments: [String]) -> Never { run(CheckBackup.self, arguments) }
+
+    private static func run(_ root: (some ParsableCommand).Type, _ arguments: [String]) -> Never {
         do {
-            var command = try Root.parseAsRoot(withLongOptions(arguments))
+            var command = try root.parseAsRoot(arguments)
             try command.run()
             exit(0)
         } catch {
-            guard Root.exitCode(for: error) == .validationFailure else { Root.exit(withError: error) }
-            let message = hidingPasswords(of: arguments, in: Root.fullMessage(for: error))
+            guard root.exitCode(for: error) == .validationFailure else { root.exit(withError: error) }
+            let message = hidingPasswords(of: arguments, in: root.fullMessage(for: error))
             try? Array("\(message)\n".utf8).withBytes { try Files.write($0, to: STDERR_FILENO) }
             exit(ExitCode.validationFailure.rawValue)
         }
@@ -68,14 +74,22 @@ package enum ClusterTool {
 }
 
 /// A subcommand. A failure becomes one sentence on the standard error, and the exit code 1.
-protocol ClusterCommand: ParsableCommand {
-    var options: CommonOptions { get }
+protocol ToolCommand: ParsableCommand {
+    var isJSON: Bool { get }
     func run(_ terminal: Terminal) throws
 }
 
+protocol ClusterCommand: ToolCommand {
+    var options: CommonOptions { get }
+}
+
 extension ClusterCommand {
+    var isJSON: Bool { options.json }
+}
+
+extension ToolCommand {
     func run() throws {
-        let terminal = Terminal(isJSON: options.json)
+        let terminal = Terminal(isJSON: isJSON)
         do { try run(terminal) } catch let error where !(error is ExitCode || error is ValidationError) {
             let advice = if case .unfinished(let text) = terminal.aftermath { " " + text } else { "" }
             terminal.show(failure: "\(error)\(advice)")

@@ -5,7 +5,7 @@ internal import ApusSystem
 internal import ArgumentParser
 
 /// Refuses a URL, which would become a folder with a password in its name.
-@Sendable private func folderPath(_ argument: String) throws -> String {
+@Sendable func folderPath(_ argument: String) throws -> String {
     guard argument.pieces(around: "://").count == 1 else {
         throw ValidationError("Name a folder here, and the node with --node.")
     }
@@ -49,19 +49,38 @@ struct CopyingOptions: ParsableArguments {
 }
 
 struct Restore: ClusterCommand {
-    static let configuration = CommandConfiguration(abstract: "Loads a backup or RDB files into a cluster of any size.")
+    static let configuration = CommandConfiguration(
+        abstract: "Loads a backup or RDB files into a cluster of any size, or into a single server."
+    )
 
     @Argument(
         help: .init("The folder of a backup, or RDB files of Redis, Valkey or Apus.", valueName: "path"),
         completion: .file(),
         transform: folderPath
     ) var paths: [String]
+    @Option(help: .init("Restore only the keys that match, as in KEYS. It may be repeated.", valueName: "pattern"))
+    var match: [String] = []
+    @Flag(help: "Give keys the time to live that they had when the backup was taken.") var shiftExpiries = false
+    @Flag(help: "Do not create the users of a backup from an archive.") var noUsers = false
     @OptionGroup var copying: CopyingOptions
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
+    func validate() throws {
+        guard match.isEmpty || !copying.flush else {
+            throw ValidationError("--flush would also delete the keys that --match leaves out.")
+        }
+    }
+
     func run(_ terminal: Terminal) throws {
-        try consent.carryOut(options.cluster().restoring(from: paths, copying.options, terminal), terminal)
+        let named = try options.cluster()
+        var access = named.access
+        access.acceptsSingleServer = true
+        let selection = Selection(patterns: match, hasUsers: !noUsers, shiftsExpiries: shiftExpiries)
+        try consent.carryOut(
+            RemoteCluster(entry: named.entry, access).restoring(from: paths, copying.options, selection, terminal),
+            terminal
+        )
     }
 }
 
@@ -134,5 +153,24 @@ struct Import: ClusterCommand {
             options.cluster().importing(from: address, access, copying.options, untilIdle: untilIdle, terminal),
             terminal
         )
+    }
+}
+
+struct CheckBackup: ToolCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "backup",
+        _superCommandName: "apus check",
+        abstract: "Verifies the checksums and the values of a backup, without a cluster."
+    )
+
+    @Argument(help: "The folder of a backup.", completion: .directory) var folder: String
+    @Flag(name: .customLong("json"), help: "Print the result as JSON.") var isJSON = false
+
+    func run(_ terminal: Terminal) throws {
+        let check = try BackupCheck(folder, terminal)
+        terminal.note(
+            "\(folder) is intact: \(counted(check.keyCount, "key")) in \(counted(check.manifest.shards.count, "shard"))."
+        )
+        try terminal.show(json: check)
     }
 }

@@ -1,6 +1,7 @@
 // The executable. Its name or its first argument selects the tool.
 
 internal import ApusClusterTool
+internal import ApusSystem
 
 @main
 enum Program {
@@ -9,6 +10,8 @@ enum Program {
                apus cluster COMMAND [arguments]               forms, watches, changes and copies a cluster
                apus check rdb|aof [arguments]                 checks or repairs a file, as redis-check-rdb and
                                                               redis-check-aof do
+               apus check backup FOLDER                       verifies a backup
+               apus archive COMMAND URL [arguments]           restores any moment from a continuous backup
                apus --version                                 shows the version
                apus --help                                    shows this text
 
@@ -30,6 +33,11 @@ enum Program {
         case ("help", "cluster"): ClusterTool.run(["help"] + rest.dropFirst(2))
         case ("check", "rdb"): CheckTool.checkDump(Array(rest.dropFirst(2)))
         case ("check", "aof"): CheckTool.checkLog(Array(rest.dropFirst(2)))
+        case ("check", "backup") where rest.count > 2 || !Files.isFolder("backup"):
+            ClusterTool.checkBackup(Array(rest.dropFirst(2)))
+        case ("check", let path?) where Files.isFolder(path): ClusterTool.checkBackup(Array(rest.dropFirst()))
+        case ("archive", _): ClusterTool.runArchive(Array(rest.dropFirst()))
+        case ("help", "archive"): ClusterTool.runArchive(["help"] + rest.dropFirst(2))
         case ("--version", _), ("-v", _), ("version", _): Launch.server(["--version"])
         case ("--help", _), ("-h", _), ("help", _): print(usage)
         default: Launch.fail(usage + "\n")

@@ -27,6 +27,8 @@ package struct Access: Sendable {
     package var replyByteLimit = Int.max
     /// How long a node may be silent while it owes a reply.
     package var timeoutMilliseconds = 30_000
+    /// Whether a server outside of cluster mode counts as a cluster with one shard.
+    package var acceptsSingleServer = false
 
     package init() {}
 }

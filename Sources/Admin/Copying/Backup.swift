@@ -1,4 +1,4 @@
-// Writes one RDB file for each shard, and then the manifest. A folder without a manifest is no backup.
+// Takes a snapshot of each shard of a running cluster.
 
 internal import ApusCluster
 internal import ApusProtocol
@@ -8,10 +8,7 @@ internal import Glibc
 extension RemoteCluster {
     /// Each file shows one moment of its shard. The shards are asked at the same time, but not atomically. A transaction
     /// across shards is in all its files or in none.
-    package func backUp(into folder: String, _ reporter: any Reporter) throws -> BackupManifest {
-        guard Files.read(BackupManifest.path(in: folder)) == nil else {
-            throw AdminError("\(folder) has a backup already. Choose another folder.")
-        }
+    package func backUp(into path: String, _ reporter: any Reporter) throws -> BackupManifest {
         let survey = try steadySurvey()
         try survey.requireOwners()
         guard survey.openSlots.isEmpty, survey.uncoveredSlots.isEmpty else {
@@ -19,14 +16,14 @@ extension RemoteCluster {
                 "Some slots are open or have no owner, so a backup could miss keys. Run `apus cluster check --fix`."
             )
         }
-        try inFolder(folder) { try Files.makeFolder(folder) }
+        let folder = try BackupFolder(path)
 
         let startedAt = Clock.unixMilliseconds()
         let tally = ProgressCounter(title: "Writing the backup", total: nil, unit: "bytes", reporter)
         let owners = survey.owners.sorted { $0.line.slots.min() ?? 0 < $1.line.slots.min() ?? 0 }
         let hold = try DecisionHold(on: owners, of: self)
         let shards = try concurrently(Array(owners.enumerated()), width: owners.count) { [self] index, node in
-            try inFolder(folder) { try download(node, to: "shard-\(index + 1).rdb", in: folder, tally, hold) }
+            try download(node, as: index + 1, into: folder, tally, hold)
         }.map { try $0.get() }
 
         guard hold.hasHeld else {
@@ -46,14 +43,14 @@ extension RemoteCluster {
         }
         var manifest = BackupManifest(unixMilliseconds: startedAt, shards: shards)
         manifest.users = try ServerSettings(of: connection(to: owners[0])).userNames
-        try inFolder(folder) { try manifest.write(into: folder) }
+        try folder.complete(with: manifest)
         return manifest
     }
 
     private func download(
         _ node: Survey.Node,
-        to name: String,
-        in folder: String,
+        as number: Int,
+        into folder: BackupFolder,
         _ tally: ProgressCounter,
         _ hold: DecisionHold
     )
@@ -62,34 +59,18 @@ extension RemoteCluster {
     {
         var waitingHold: DecisionHold? = hold
         defer { waitingHold?.snapshotDidBegin() }
-        let file = unsafe open("\(folder)/\(name)", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw SystemError("open") }
-        defer { close(file) }
-        let stream = try SnapshotStream(Connection(to: node.address, access), for: .backup)
-        var byteCount = 0
-        let digest = try FileDigest()
-        try stream.read { piece in
+        let file = try ShardFile(number: number, in: folder)
+        try SnapshotStream(Connection(to: node.address, access), for: .backup).read { piece in
             waitingHold.take()?.snapshotDidBegin()
-            try Array(piece).withBytes { try Files.write($0, to: file) }
-            digest.update(with: piece)
-            byteCount += piece.count
+            Array(piece).withBytes(file.write)
+            if let failure = file.failure { throw failure }
             tally.add(piece.count)
         }
-        guard fsync(file) == 0 else { throw SystemError("fsync") }
-        return BackupManifest.Shard(
-            file: name,
-            bytes: byteCount,
-            sha256: digest.finish(),
-            slots: node.line.slots.description,
+        return try file.finish(
+            slots: node.line.slots,
             node: node.address.description,
             product: node.info.product,
-            keys: node.info.keyCount
+            keyCount: node.info.keyCount
         )
-    }
-
-    private func inFolder<Value>(_ folder: String, _ write: () throws -> Value) throws -> Value {
-        do { return try write() } catch let error as SystemError {
-            throw AdminError("Cannot write into \(folder): \(error.reason).")
-        }
     }
 }

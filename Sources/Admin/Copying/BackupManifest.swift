@@ -34,10 +34,14 @@ package struct BackupManifest: Codable, Sendable {
     package let shards: [Shard]
     /// The names of the users, without their rights and passwords; nil if they are unknown.
     package var users: [String]?
+    /// That of users.acl, which only a backup from an archive has.
+    var usersSHA256: String?
 
     private static let newestFormat = 1
 
-    init(unixMilliseconds: Int64, shards: [Shard]) { (self.unixMilliseconds, self.shards) = (unixMilliseconds, shards) }
+    package init(unixMilliseconds: Int64, shards: [Shard]) {
+        (self.unixMilliseconds, self.shards) = (unixMilliseconds, shards)
+    }
 
     init(in folder: String) throws {
         let path = Self.path(in: folder)

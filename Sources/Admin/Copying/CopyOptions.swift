@@ -1,5 +1,7 @@
 // The operator's choices for a restore or an import.
 
+internal import ApusProtocol
+
 package struct CopyOptions: Sendable {
     /// Whether all keys of the cluster are deleted first.
     let flushes: Bool
@@ -16,4 +18,28 @@ package struct CopyOptions: Sendable {
         self.allowsEvictions = allowsEvictions
         self.skipsModuleData = skipsModuleData
     }
+}
+
+/// The parts of a backup that a restore brings back.
+package struct Selection: Sendable {
+    /// As in KEYS. With patterns, only keys are restored.
+    let patterns: [[UInt8]]
+    let hasUsers: Bool
+    /// Whether keys get the time to live that they had in the backup.
+    let shiftsExpiries: Bool
+    /// The age of the backup, if they do.
+    var shiftMilliseconds: Int64 = 0
+
+    package init(patterns: [String] = [], hasUsers: Bool = true, shiftsExpiries: Bool = false) {
+        self.patterns = patterns.map { Array($0.utf8) }
+        (self.hasUsers, self.shiftsExpiries) = (hasUsers && patterns.isEmpty, shiftsExpiries)
+    }
+
+    var isWhole: Bool { patterns.isEmpty }
+
+    func contains(_ name: Bytes) -> Bool {
+        isWhole || patterns.contains { $0 == [UInt8(ascii: "*")] || $0.withBytes { globMatches($0, name) } }
+    }
+
+    func expiry(for stored: Int64) -> Int64 { min(stored, .max - shiftMilliseconds) + shiftMilliseconds }
 }

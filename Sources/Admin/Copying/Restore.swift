@@ -8,11 +8,24 @@ extension RemoteCluster {
     /// Verifies RDB files, checks that the cluster can take them, and plans to restore them.
     ///
     /// - Parameter paths: the folder of a backup, or plain files.
-    package func restoring(from paths: [String], _ options: CopyOptions, _ reporter: any Reporter) throws -> Change {
+    package func restoring(
+        from paths: [String],
+        _ options: CopyOptions,
+        _ selection: Selection = Selection(),
+        _ reporter: any Reporter
+    ) throws -> Change {
         let manifest = paths.count == 1 && Files.isFolder(paths[0]) ? try BackupManifest(in: paths[0]) : nil
+        var selection = selection
+        if selection.shiftsExpiries {
+            guard let manifest else {
+                throw AdminError("--shift-expiries needs the folder of a backup, whose manifest has its time.")
+            }
+            selection.shiftMilliseconds = max(0, Clock.unixMilliseconds() - max(0, manifest.unixMilliseconds))
+        }
+        var users = selection.hasUsers ? try manifest.flatMap { try BackupUsers(of: $0, in: paths[0]) } : nil
         let files =
-            try manifest?.shards.map { try SnapshotFile("\(paths[0])/\($0.file)", of: $0, options) }
-            ?? paths.map { try SnapshotFile($0, options) }
+            try manifest?.shards.map { try SnapshotFile("\(paths[0])/\($0.file)", of: $0, options, selection) }
+            ?? paths.map { try SnapshotFile($0, options, selection) }
         let target = try CopyTarget(self, options)
         @Sendable func tally(_ title: String, _ reporter: any Reporter) -> ProgressCounter {
             ProgressCounter(title: title, total: files.reduce(0) { $0 + $1.byteCount }, unit: "bytes", reporter)
@@ -22,14 +35,19 @@ extension RemoteCluster {
         let indexBytes = try target.indexBytes(of: inventory, in: files) { tally("Measuring the indexes", reporter) }
         let sizes = try target.require(inventory, indexBytes: indexBytes)
         let (keys, parts) = (
-            counted(manifest?.keyCount ?? inventory.keyCount - repeatedCount, "key"),
+            counted((selection.isWhole ? manifest?.keyCount : nil) ?? inventory.keyCount - repeatedCount, "key"),
             counted(files.count, manifest == nil ? "file" : "shard")
         )
+        let settings = try target.settings()
+        let userRemarks =
+            users?.keepMissing(on: settings)
+            ?? (selection.hasUsers ? ServerSettings.remarks(onUsers: manifest?.users, settings) : [])
         let steps =
             try target.plan(for: inventory.definitions)
             + ["Restore about \(keys) of \(parts) into \(counted(target.survey.owners.count, "shard"))."]
             + (target.verifies ? ["Compare all keys with the backup."] : [])
-        var change = Change(plan: target.plan + steps) { [self] reporter in
+        var change = Change(plan: (users?.plan ?? []) + target.plan + steps) { [self, users] reporter in
+            try users?.create(in: self)
             var watch = try target.prepare(for: inventory, reporter)
             let restoring = tally("Restoring", reporter)
             let keyCount = try concurrently(files, width: 4) { [self] file in
@@ -47,7 +65,10 @@ extension RemoteCluster {
             [manifest.map { "The backup was taken \(timeText($0.unixMilliseconds))." }, sizes].compactMap { $0 }
             + (expired == 0 ? [] : ["Left out: \(counted(expired, "key")) whose time to live has ended."])
             + target.remarks
-        change.remarks += inventory.remarks + ServerSettings.remarks(onUsers: manifest?.users, try target.settings())
+        change.remarks += inventory.remarks + userRemarks
+        if !selection.isWhole, inventory.keyCount + expired == 0 {
+            change.remarks.append("No key of the backup matches.")
+        }
         return change
     }
 }

@@ -30,6 +30,11 @@ struct ServerSettings {
     /// Nil if they are unknown.
     var userNames: [String]? { users?.keys.sorted() }
 
+    /// - Parameter user: its name and its rules.
+    func has(user: [Substring]) -> Bool {
+        users?[String(user[0])] == Set(user.dropFirst()).subtracting(Self.impliedRules)
+    }
+
     /// Sentences about all that the nodes of a cluster lack.
     func differences(from nodes: [ServerSettings]) -> [String] {
         let differing = directives.filter { name, value in

@@ -12,9 +12,16 @@ final class SnapshotFile: SnapshotSource {
     /// Nil for a plain file.
     private let shard: BackupManifest.Shard?
     private let skipsModuleData: Bool
+    private let selection: Selection
     private let descriptor: Int32
 
-    init(_ path: String, of shard: BackupManifest.Shard? = nil, _ options: CopyOptions) throws {
+    init(
+        _ path: String,
+        of shard: BackupManifest.Shard? = nil,
+        _ options: CopyOptions,
+        _ selection: Selection = Selection()
+    ) throws {
+        self.selection = selection
         self.path = path
         self.shard = shard
         skipsModuleData = options.skipsModuleData
@@ -32,7 +39,7 @@ final class SnapshotFile: SnapshotSource {
 
     func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
         let slots = shard?.slotSet ?? SlotSet(0..<slotCount)
-        let reader = SnapshotReader(shard?.file ?? path, slots: slots, skipsModuleData: skipsModuleData)
+        let reader = SnapshotReader(shard?.file ?? path, slots: slots, skipsModuleData: skipsModuleData, selection)
         // A wrong checksum is the better explanation of an error in the contents, so it is reported first.
         var failure: (any Error)?
         let digest = shard == nil ? nil : try FileDigest()

@@ -41,13 +41,15 @@ final class SnapshotReader {
     private let origin: String
     private var slots: SlotSet
     private let skipsModuleData: Bool
+    private let selection: Selection
     private let reader: RDBFileReader
     private let inspector = PayloadInspector()
 
     /// - Parameters:
     ///   - origin: the name of the file or the node, for errors.
     ///   - slots: the slots whose keys count. Other keys are leftovers of a migration, which no client could see.
-    init(_ origin: String, slots: SlotSet, skipsModuleData: Bool) {
+    init(_ origin: String, slots: SlotSet, skipsModuleData: Bool, _ selection: Selection = Selection()) {
+        self.selection = selection
         self.origin = origin
         self.slots = slots
         self.skipsModuleData = skipsModuleData
@@ -64,9 +66,9 @@ final class SnapshotReader {
         while let item = try reading({ () throws(RDBFileError) in try reader.next() }) {
             switch item {
             case .key(let stored): try add(stored, to: &consumer)
-            case .library(let source): try consumer.add(library: source)
-            case .moduleData(let data): try add(data, to: &consumer)
-            case .skippedModule(let type, let name):
+            case .library(let source) where selection.isWhole: try consumer.add(library: source)
+            case .moduleData(let data) where selection.isWhole: try add(data, to: &consumer)
+            case .skippedModule(let type, let name) where name?.withBytes(selection.contains) ?? selection.isWhole:
                 let place = name.map { "the key \(Key(database: 0, name: $0)) has" } ?? "there are"
                 try skip("\(place) data of the module type '\(type)', which Apus does not have", &consumer)
             case .slotImport(_, let ranges): slots = slots.subtracting(SlotSet(ranges.joined()))
@@ -92,12 +94,12 @@ final class SnapshotReader {
 
     private func add(_ stored: RDBKey, to consumer: inout some SnapshotConsumer) throws {
         let key = Key(database: stored.database, name: stored.withName { $0.array })
-        guard slots.contains(key.slot) else { return }
+        guard slots.contains(key.slot), stored.withName(selection.contains) else { return }
         let payload = DumpPayload.encode(stored)
         if skipsModuleData, stored.isOfModule, let fault = inspector.fault(of: payload) {
             return try skip("the key \(key) cannot be loaded: \(fault)", &consumer)
         }
-        try consumer.add(StoredKey(key: key, payload: payload, expiry: stored.expiry))
+        try consumer.add(StoredKey(key: key, payload: payload, expiry: stored.expiry.map(selection.expiry)))
     }
 
     private func add(_ data: ModuleData, to consumer: inout some SnapshotConsumer) throws {

@@ -69,6 +69,9 @@ package final class RemoteCluster: Sendable {
                     "\(address) is the gateway of a node. Name the node itself, which has the port \(node.address.port)."
                 )
             }
+            if access.acceptsSingleServer {
+                return try Self.singleServer(InfoFields(replies[1]), at: address, ip: connection.ip)
+            }
             throw AdminError("\(address) does not run in cluster mode. Start it with `cluster-enabled yes`.")
         }
         for (reply, request) in zip(replies, requests) { _ = try connection.checked(reply, of: request) }
@@ -83,6 +86,24 @@ package final class RemoteCluster: Sendable {
             info: InfoFields(replies[1]),
             clusterInfo: InfoFields(replies[2]),
             ip: own.address.host.isEmpty ? connection.ip : own.address.host
+        )
+    }
+
+    private static func singleServer(_ info: InfoFields, at address: NodeAddress, ip: String) throws -> Survey.Node {
+        let view = NodeLine.all(
+            in:
+                "\(String(repeating: "0", count: 40)) \(address.host):\(address.port) myself,master - 0 0 0 connected 0-\(slotCount - 1)"
+        )
+        guard info["role"] == "master", let line = view.first else {
+            throw AdminError("\(address) is a replica. Name its primary.")
+        }
+        return Survey.Node(
+            line: line,
+            address: address,
+            view: view,
+            info: info,
+            clusterInfo: InfoFields(.string(Array("cluster_state:ok".utf8))),
+            ip: ip
         )
     }
 

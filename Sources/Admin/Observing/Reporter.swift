@@ -37,16 +37,16 @@ package enum Aftermath: Sendable {
 }
 
 /// Adds up the progress of several threads.
-final class ProgressCounter: Sendable {
+package final class ProgressCounter: Sendable {
     private let start: Progress
     private let reporter: any Reporter
     private let done = Atomic(0)
 
-    init(title: String, total: Int?, unit: String, _ reporter: any Reporter) {
+    package init(title: String, total: Int?, unit: String, _ reporter: any Reporter) {
         (start, self.reporter) = (Progress(title: title, done: 0, total: total, unit: unit), reporter)
     }
 
-    func add(_ count: Int) {
+    package func add(_ count: Int) {
         let done = done.add(count, ordering: .relaxed).newValue
         reporter.update(
             Progress(title: start.title, done: done, total: start.total.map { max($0, done) }, unit: start.unit)

@@ -34,7 +34,7 @@ package struct ArchivedTimeline: Sendable {
     }
 
     package let id: TimelineID
-    var notes: [Note] = []
+    package internal(set) var notes: [Note] = []
     package private(set) var definitions: [ObjectName] = []
     /// In the order of their times.
     private(set) var segments: [Segment] = []
@@ -118,4 +118,9 @@ extension RandomAccessCollection {
     func countOfFirst(_ passes: (Element) -> Bool) -> Int {
         (0..<count).partitioningIndex { !passes(self[index(startIndex, offsetBy: $0)]) }
     }
+}
+
+extension ArchivedTimeline {
+    /// Its whole log.
+    package var legs: [ReplayRoute.Leg] { runs.map { ReplayRoute.Leg(timeline: self, run: $0, offsets: $0.offsets) } }
 }

@@ -26,6 +26,20 @@ extension ShardAccess {
         return session.obstacles.contains(.killed) ? .closes : nil
     }
 
+    /// Lets `body` run commands between those of a file, with all partitions. Keys expire meanwhile, as on a primary.
+    package func replay(as session: Session, _ body: () -> Void) {
+        executor.origin = .file
+        executor.begin(session)
+        executor.withPartitions(partitions.all) {
+            for keyspace in executor.call.keyspaces { keyspace.lazyExpiry = .remove }
+            body()
+            executor.applyExpiryMode()
+        }
+        executor.end()
+        executor.origin = .client
+        reply.clear()
+    }
+
     /// Makes the reply wait for the write quorum.
     package func noteUseOfData() { executor.frame.dataUse = .certain }
 

@@ -46,14 +46,19 @@ extension Node {
         try listenForClients(configuration, chosen)
         if let cluster { try startClusterThread(cluster, configuration, chosen) }
         didListen()
-        core.memory.noteBase(host.heapByteCount ?? 0, isFirst: true)
-        workers[0].executor.withPartitions(core.partitions.all) { storage.beginLoading(workers[0].executor) }
-        for worker in workers where !worker.start() { throw StartFailure(lackingThread: "worker-\(worker.index)") }
+        try startWorkers()
         guard migrationThread.start(lifecycle) else { throw StartFailure(lackingThread: "migration") }
         log.notice("Server initialized")
         guard lifecycle.start("loading", { [self, configuration] in load(configuration) }) else {
             throw StartFailure(lackingThread: "loading")
         }
+    }
+
+    /// The node is loading afterwards. A tool that replays a log needs no more than this.
+    package func startWorkers() throws(StartFailure) {
+        core.memory.noteBase(host.heapByteCount ?? 0, isFirst: true)
+        workers[0].executor.withPartitions(core.partitions.all) { storage.beginLoading(workers[0].executor) }
+        for worker in workers where !worker.start() { throw StartFailure(lackingThread: "worker-\(worker.index)") }
     }
 
     /// Loads the files, and then serves their data. Thread: `loading`.

@@ -1,15 +1,15 @@
 // Runs the commands of an append-only file. One thread reads the file, and the first worker runs the commands.
 
 internal import ApusCommands
-internal import ApusEngine
+package import ApusEngine
 internal import ApusPersistence
-internal import ApusProtocol
+package import ApusProtocol
 
 /// Thread: the one that reads the file, which must not be a worker. `run` belongs to the first worker.
-final class LogReplay: @unchecked Sendable {
+package final class LogReplay: @unchecked Sendable {
     private let core: Core
     private let host: any StorageHost
-    private let session: Session
+    package let session: Session
     /// The name of the file, for errors.
     private let file: String
     private let commands = ReplyBuffer()
@@ -18,13 +18,13 @@ final class LogReplay: @unchecked Sendable {
 
     private static let batchByteCount = 64 << 10
 
-    init(_ storage: Storage, file: String) {
+    package init(_ storage: Storage, file: String) {
         (core, host, self.file) = (storage.core, storage.host, file)
         tasks = LoadingTasks(core, limit: 4)
         session = host.makeReplaySession()
     }
 
-    func add(_ arguments: Arguments, isFromRedis: Bool) throws(LoadingFailure) {
+    package func add(_ arguments: Arguments, isFromRedis: Bool) throws(LoadingFailure) {
         if isFromRedis != areFromRedis {
             try pass()
             areFromRedis = isFromRedis
@@ -39,7 +39,7 @@ final class LogReplay: @unchecked Sendable {
     }
 
     /// Waits until all commands have run, and discards an incomplete transaction.
-    func finish() throws(LoadingFailure) {
+    package func finish() throws(LoadingFailure) {
         try pass()
         try tasks.run(on: 0) { [self] in $0.abandon(session) }
         try tasks.finish()

@@ -1,11 +1,11 @@
 // Encodes the keys of a node as an RDB file, or as commands that create them again.
 
-internal import ApusCommands
+package import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusKeyspace
+package import ApusKeyspace
 internal import ApusPersistence
-internal import ApusProtocol
+package import ApusProtocol
 internal import ApusSystem
 internal import ApusTransactions
 internal import Synchronization
@@ -28,10 +28,10 @@ struct DumpHeader: Sendable {
     /// The sizes of each database.
     let sizes: [Sizes]
     /// The source of each library of functions.
-    let libraries: [[UInt8]]
+    fileprivate(set) var libraries: [[UInt8]]
     /// The open transactions across shards.
     let records: [[UInt8]]
-    let states: [(type: any FeatureState.Type, saved: SavedState)]
+    fileprivate(set) var states: [(type: any FeatureState.Type, saved: SavedState)]
 
     /// - Parameter call: a call that has locked all partitions.
     init(
@@ -80,6 +80,24 @@ extension Configuration {
     }
 }
 
+extension Storage {
+    /// Writes an RDB file with some of the keys. All partitions must be locked.
+    ///
+    /// - Parameter hasDefinitions: whether it also has the libraries and indexes.
+    package func dump(
+        _ call: Call,
+        hasDefinitions: Bool,
+        to output: @escaping (Bytes) -> Void,
+        where isChosen: (Entry) -> Bool
+    ) {
+        var header = DumpHeader(call, self, configuration.current, hasPosition: false)
+        if !hasDefinitions { (header.libraries, header.states) = ([], []) }
+        var writer = DumpWriter(header, output)
+        writer.writeEverything(call, where: isChosen)
+        writer.finish()
+    }
+}
+
 /// Writes keys to a file. Thread: one at a time.
 protocol DataWriter {
     mutating func write(_ entry: Entry, in keyspace: Keyspace, of database: Int)
@@ -93,10 +111,12 @@ protocol DataWriter {
 
 extension DataWriter {
     /// Writes all keys of a call that has all partitions locked.
-    mutating func writeEverything(_ call: Call) {
+    mutating func writeEverything(_ call: Call, where isChosen: (Entry) -> Bool = { _ in true }) {
         for database in 0..<call.databaseCount {
             for keyspace in call.keyspaces {
-                keyspace.forEachKey(in: database, includingHidden: true) { write($0, in: keyspace, of: database) }
+                keyspace.forEachKey(in: database, includingHidden: true) {
+                    if isChosen($0) { write($0, in: keyspace, of: database) }
+                }
             }
         }
     }

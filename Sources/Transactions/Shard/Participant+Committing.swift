@@ -27,36 +27,17 @@ extension Participant {
             if table.prepared(request.id)?.intent.participant == participant { throw .wait(.busy) }
             return try answerWithoutIntent(request, by: map)
         }
-        let statements = try shard.find(prepared.intent.commands, for: session)
-        let changes = try shard.find(request.writeSet.changes, for: session)
-        let effects = try shard.find(prepared.intent.effects?.changes.map(\.command) ?? [], for: session)
-        if let reason = shard.postponement(ofAdmitted: statements + effects, writes: prepared.heldUnder == nil) {
+        let completion = try Completion(of: prepared.intent, request.writeSet, session, shard)
+        if let reason = shard.postponement(ofAdmitted: completion.ownStatements, writes: prepared.heldUnder == nil) {
             throw .wait(reason)
         }
         guard table.release(request.id, at: shard.now) else { return try answerWithoutIntent(request, by: map) }
         shard.keysDidBecomeFree()
         guard prepared.heldUnder ?? map === map else { return .unknown }
         if prepared.heldUnder == nil { log(.release(request.id)) }
-        if let recorded = prepared.intent.effects {
-            commit(recorded, as: effects, at: prepared.intent.time)
-            return .done
-        }
         let start = shard.reply.mark
-        shard.reply.version = prepared.intent.version
-        // Another node's clock must not make keys expire that were there at `prepare`, or are by the own clock.
-        shard.withTime(min(max(request.time, prepared.intent.time), shard.unixTime)) {
-            // The home's changes are applied where their commands stand among those of the intent.
-            var pending = Array(zip(request.writeSet.changes, changes))[...]
-            shard.run(statements, for: session) { next in
-                let end = next.map { prepared.intent.commands[$0].index } ?? .max
-                while let (item, change) = pending.first, item.index < end {
-                    pending.removeFirst()
-                    shard.apply(change, isQuiet: item.isQuiet)
-                }
-            }
-        }
-        shard.reply.version = session.version
-        if !request.isForClient, !shard.reply.hasOverflowed {
+        completion.run(decidedAt: request.time, session, shard)
+        if prepared.intent.effects == nil, !request.isForClient, !shard.reply.hasOverflowed {
             table.keep(replies: shard.reply.bytes(since: start).array, of: request.id, participant, at: shard.now)
             shard.reply.rewind(to: start)
         }

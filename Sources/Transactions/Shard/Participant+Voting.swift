@@ -33,15 +33,11 @@ extension Participant {
         table.release(step.id, at: shard.now)
         shard.keysDidBecomeFree()
         let time = step.time / 1000
-        commit(open.effects, as: changes, at: time)
+        shard.commit(open.effects, as: changes, at: time)
         let writeSets = participants.map(CommitDecision.WriteSet.init)
         let decision = CommitDecision(step.id, homeSlot: term?.homeSlot ?? 0, time: time, writeSets: writeSets)
         if term != nil { keep(decision) }
         return .decided(decision)
-    }
-
-    func commit(_ effects: CallEffects, as changes: [Statement], at time: Int64) {
-        shard.commit(Array(zip(changes, effects.changes.map(\.readers))), effects.messages, at: time)
     }
 
     /// Locks the partitions of an attempt, and checks that this node can still commit it. Returns its changes.

@@ -1,0 +1,196 @@
+// The subcommands of `apus archive`. They only read the archive, and need no running node.
+
+internal import ApusAdmin
+internal import ApusArchive
+internal import ApusConfiguration
+internal import ApusExtraction
+internal import ApusSystem
+internal import ArgumentParser
+
+struct ArchiveRoot: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "archive",
+        _superCommandName: "apus",
+        abstract: "Reads the continuous backup that `archive-url` keeps.",
+        discussion:
+            "A time is `latest`, a Unix time, ISO 8601 such as 2030-01-31T23:59:00Z, or words such as '10 minutes ago'.",
+        subcommands: [List.self, Find.self, Verify.self, Extract.self]
+    )
+}
+
+private struct ArchiveOptions: ParsableArguments {
+    @Argument(help: "file:///folder or s3://bucket/prefix") var url: String
+    @Option(
+        name: [.long, .customLong("archive-endpoint")],
+        help: .init("The S3 store. (default: $AWS_ENDPOINT_URL, or AWS)", valueName: "url")
+    ) var endpoint: String?
+    @Option(
+        name: [.long, .customLong("archive-region")],
+        help: "The region of the bucket. (default: $AWS_REGION, or us-east-1)"
+    ) var region: String?
+    @Option(
+        name: [.long, .customLong("archive-credentials-file")],
+        help: .init(
+            "The keys of the store. (default: $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY)",
+            valueName: "file"
+        ),
+        completion: .file()
+    )
+    var credentialsFile: String?
+    @Option(
+        name: [.long, .customLong("archive-encryption-key-file")],
+        help: .init("The keys of an encrypted archive.", valueName: "file"),
+        completion: .file()
+    )
+    var encryptionKeyFile: String?
+    @Flag(help: "Print the result as JSON, and all else to the standard error.") var json = false
+
+    func open(_ terminal: Terminal) throws -> ArchiveReader {
+        var settings = ArchiveSettings()
+        settings.url =
+            Files.isFolder(url)
+            ? "file://\(url.hasPrefix("/") ? "" : (Files.workingDirectory() ?? "") + "/")\(url)" : url
+        (settings.endpoint, settings.region) = (endpoint ?? "", region ?? "")
+        (settings.credentialsFile, settings.encryptionKeyFile) = (credentialsFile ?? "", encryptionKeyFile ?? "")
+        if let fault = ArchiveLocation(settings.url) == nil
+            ? ArchiveLocation.syntax : ArchiveLocation.fault(ofEndpoint: settings.endpoint)
+        {
+            throw ValidationError(fault)
+        }
+        return try ArchiveReader(settings, terminal)
+    }
+}
+
+private protocol ArchiveCommand: ToolCommand {
+    var archive: ArchiveOptions { get }
+}
+
+extension ArchiveCommand {
+    var isJSON: Bool { archive.json }
+
+    /// Says how it has read a time. Returns nil for `latest`.
+    func read(time text: String, _ terminal: Terminal) throws -> WallTime? {
+        guard text.lowercased() != "latest" else { return nil }
+        guard let time = WallTime(text, now: Clock.unixMilliseconds()) else {
+            throw ValidationError("\(text.debugDescription) is no time. \(ArchiveRoot.configuration.discussion)")
+        }
+        terminal.note("\"\(text)\" is read as \(time)\(time.isLocal ? ", by the time zone of this machine" : "").")
+        return time
+    }
+}
+
+private struct List: ArchiveCommand {
+    static let configuration = CommandConfiguration(abstract: "Shows the times that can be restored.")
+
+    private struct Result: Encodable {
+        let windows: [ArchiveReader.Window]
+        let problems: [String]
+    }
+
+    @OptionGroup var archive: ArchiveOptions
+
+    func run(_ terminal: Terminal) throws {
+        let reader = try archive.open(terminal)
+        let result = Result(
+            windows: reader.windows,
+            problems: reader.faults.map(\.description) + [reader.shortfall].compactMap(\.self)
+        )
+        func length(_ start: Int64, _ end: Int64) -> String {
+            Figures.duration(seconds: Double(max(0, end - start)) / 1000)
+        }
+        var lines = [result.windows.isEmpty ? "No time can be restored yet." : "These times can be restored:"]
+        for (index, window) in result.windows.enumerated() {
+            if index > 0 { lines.append("  a gap of \(length(result.windows[index - 1].to, window.from))") }
+            lines.append("  \(window) (\(length(window.from, window.to)))")
+        }
+        if let last = result.windows.last {
+            lines.append("The newest one is \(length(last.to, Clock.unixMilliseconds())) old.")
+        }
+        terminal.show(lines: lines + result.problems)
+        try terminal.show(json: result)
+    }
+}
+
+private struct Find: ArchiveCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Shows when a command ran or a key changed, and the last time before it.",
+        discussion:
+            "The log has commands as replicas get them: a script appears as its writes, and EXPIRE as PEXPIREAT."
+    )
+
+    @OptionGroup var archive: ArchiveOptions
+    @Argument(help: "The first words of a command, such as FLUSHALL.") var command: [String] = []
+    @Option(parsing: .unconditional, help: "The name of a key, in any database.") var key: String?
+    @Option(help: .init("Search only from this time on, which is faster.", valueName: "time")) var from: String?
+    @Option(help: .init("Search only up to this time.", valueName: "time")) var to = "latest"
+    @Option(help: .init("Show so many of the newest matches.", valueName: "count")) var limit = 100
+
+    func validate() throws {
+        guard key != nil || !command.isEmpty else { throw ValidationError("Name a command, or a key with --key.") }
+        guard (1...1_000_000).contains(limit) else { throw ValidationError("--limit must be from 1 to 1000000.") }
+    }
+
+    func run(_ terminal: Terminal) throws {
+        let (start, end) = (
+            try from.flatMap { try read(time: $0, terminal) }?.milliseconds ?? 0,
+            try read(time: to, terminal)?.milliseconds ?? .max
+        )
+        guard start <= end else { throw ValidationError("--from is later than --to.") }
+        let words = command.prefix(1).flatMap { $0.split(separator: " ").map(String.init) } + command.dropFirst()
+        let reader = try archive.open(terminal)
+        let (commands, hasMore) = try reader.find(
+            LogQuery(words: words, key: key.map { Array($0.utf8) }, times: start...end, limit: limit)
+        )
+        if hasMore { terminal.note("There are older matches. Pass --limit or --to to see them.") }
+        if commands.isEmpty { terminal.note("The archive has no such command.") }
+        if reader.windows.count > 1 { terminal.note("The archive has gaps, so commands may be missing.") }
+        terminal.show(
+            lines: commands.map { found in
+                let shards = found.shardCount > 1 ? " on \(found.shardCount) shards" : ""
+                let before =
+                    found.before.map { "before it: --to \(WallTime($0))" }
+                    ?? "the time before it cannot be restored, or not yet"
+                return "\(WallTime(found.unixMilliseconds))  \(found.command)\(shards)  (\(before))"
+            }
+        )
+        try terminal.show(json: commands)
+    }
+}
+
+private struct Verify: ArchiveCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Reads all objects, and restores a time without keeping the result."
+    )
+
+    @OptionGroup var archive: ArchiveOptions
+    @Option(help: .init("The time to restore. With `latest`, a gap counts as a failure.", valueName: "time")) var to =
+        "latest"
+
+    func run(_ terminal: Terminal) throws {
+        var (time, reader) = (try read(time: to, terminal), try archive.open(terminal))
+        let (objectCount, manifest) = try reader.verify(time)
+        terminal.note(
+            "All \(objectCount) objects are intact, and they give \(counted(manifest.keyCount, "key")) at \(WallTime(manifest.unixMilliseconds))."
+        )
+        try terminal.show(json: manifest)
+    }
+}
+
+private struct Extract: ArchiveCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Writes the data of one moment as a backup, for `apus cluster restore`."
+    )
+
+    @OptionGroup var archive: ArchiveOptions
+    @Argument(help: "A new folder.", completion: .directory, transform: folderPath) var folder: String
+    @Option(help: .init("The moment.", valueName: "time")) var to: String
+
+    func run(_ terminal: Terminal) throws {
+        var (time, reader) = (try read(time: to, terminal), try archive.open(terminal))
+        let manifest = try reader.extract(time, into: folder)
+        terminal.note(
+            "\(folder) has the \(counted(manifest.keyCount, "key")) of \(WallTime(manifest.unixMilliseconds)) (\(byteText(manifest.byteCount))). `apus cluster restore` loads them."
+        )
+        try terminal.show(json: manifest)
+    }
+}

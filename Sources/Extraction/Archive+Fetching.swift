@@ -1,0 +1,51 @@
+// Reads objects ahead of their use, because a store answers many requests in the time of one.
+
+internal import ApusArchive
+internal import ApusSystem
+internal import Glibc
+internal import Synchronization
+
+extension Archive {
+    /// A thread that has at most one object ready.
+    private final class Lane: Sendable {
+        let result = Mutex<Result<Blob, any Error>?>(nil)
+        let (isReady, isTaken) = (Semaphore(), Semaphore())
+        let isCancelled = Atomic<Bool>(false)
+    }
+
+    private static let laneCount = 12
+
+    /// Visits the objects in their order, until `visit` returns false.
+    func fetch(_ names: [ObjectName], _ visit: (ObjectName, Result<Blob, any Error>) throws -> Bool) throws {
+        let lanes = names.prefix(Self.laneCount).map { _ in Lane() }
+        let threads = lanes.enumerated().compactMap { first, lane in
+            let work: @Sendable () -> Void = {
+                for index in stride(from: first, to: names.count, by: Self.laneCount)
+                where !lane.isCancelled.load(ordering: .acquiring) {
+                    let result = Result { try read(names[index]) }
+                    lane.result.withLock { $0 = result }
+                    lane.isReady.signal()
+                    lane.isTaken.wait()
+                }
+            }
+            return Thread.start("archive-fetch", work, last: {})
+        }
+        defer {
+            for lane in lanes {
+                lane.isCancelled.store(true, ordering: .releasing)
+                lane.isTaken.signal()
+            }
+            for thread in threads { pthread_join(thread, nil) }
+        }
+        guard threads.count == lanes.count else { throw ArchiveError("A thread cannot start: \(Thread.refusalReason)") }
+        for (index, name) in names.enumerated() {
+            let lane = lanes[index % Self.laneCount]
+            lane.isReady.wait()
+            guard let result = lane.result.withLock({ $0.take() }) else {
+                preconditionFailure("a lane is ready without a result")
+            }
+            lane.isTaken.signal()
+            guard try visit(name, result) else { return }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+// Rebuilds the shards of a cut one after the other, and writes them as a backup.
+
+internal import ApusAdmin
+internal import ApusArchive
+internal import ApusCluster
+internal import ApusCoordination
+internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
+internal import ApusTransactions
+internal import Synchronization
+
+struct CutWriter {
+    private let archive: Archive
+    private let catalog: Catalog
+    private let cut: Cut
+    private let wallTime: Int64
+    private let reporter: any Reporter
+    private let progress: ProgressCounter
+    private var decisions: Decisions
+
+    init(_ cut: Cut, _ catalog: Catalog, _ archive: Archive, _ reporter: any Reporter) {
+        (self.cut, self.catalog, self.archive, self.reporter) = (cut, catalog, archive, reporter)
+        (wallTime, decisions) = (catalog.wallTime(at: cut.time), Decisions(in: cut, of: archive))
+        let names = cut.parts.flatMap { part in
+            part.route.base.parts
+                + part.route.legs.flatMap {
+                    LogReader(archive: archive, leg: $0).names(from: $0.offsets.lowerBound, until: cut.time)
+                }
+        }
+        let total = names.reduce(0) { $0 + min($1.range?.count ?? .max, ObjectName.partByteCount) }
+        progress = ProgressCounter(title: "Replaying the archive", total: total, unit: "bytes", reporter)
+    }
+
+    /// - Parameter folder: nil to discard the files.
+    mutating func write(into folder: BackupFolder?) throws -> BackupManifest {
+        let definitions = try cut.parts.map(definitions)
+        var table = SharedTable()
+        for file in definitions.map(\.sharedTable) {
+            guard let entries = SharedTable(file: file)?.entries else {
+                throw ArchiveError("The indexes of the archive are from a newer version of Apus.")
+            }
+            _ = table.merge(entries)
+        }
+        // A slot that moves key by key goes into the file of its source.
+        let moved = try cut.parts.filter { !$0.importing.isEmpty }.map { try movedKeys(of: $0) }
+        let (parts, wallTime) = (cut.parts.filter { !$0.slots.isEmpty }, wallTime)
+        let shards = try parts.enumerated().map { index, part in
+            let (node, file) = (try rebuild(part), try ShardFile(number: index + 1, in: folder))
+            for (slots, keys) in moved where slots.overlaps(part.slots) {
+                try node.load { try keys.withBytes($0.append) }
+            }
+            try node.adopt(table)
+            let keyCount = node.dump(part.slots, aliveAt: wallTime, hasDefinitions: true) { file.write($0) }
+            reporter.note("Shard \(index + 1) of \(parts.count) has \(counted(keyCount, "key")).")
+            return try file.finish(
+                slots: part.slots,
+                node: "archive",
+                product: "\(Product.name) \(Product.version)",
+                keyCount: keyCount
+            )
+        }
+        var manifest = BackupManifest(unixMilliseconds: wallTime, shards: shards)
+        if let users = zip(cut.parts, definitions).first(where: { !$0.0.slots.isEmpty })?.1.users {
+            try folder?.add(users: users, to: &manifest)
+        }
+        try folder?.complete(with: manifest)
+        return manifest
+    }
+
+    private mutating func movedKeys(of part: Cut.Part) throws -> (SlotSet, [UInt8]) {
+        let file = Mutex<[UInt8]>([])
+        _ = try rebuild(part).dump(part.importing, aliveAt: wallTime, hasDefinitions: false) { bytes in
+            let piece = bytes.array
+            file.withLock { $0 += piece }
+        }
+        return (part.importing, file.withLock { $0 })
+    }
+
+    private mutating func rebuild(_ part: Cut.Part) throws -> ScratchNode {
+        let notes = part.route.legs.flatMap(\.timeline.notes)
+        let node = try ScratchNode(databaseCount: notes.map(\.databaseCount).max() ?? 1)
+        var (time, intents) = (Int64(0), [TransactionID: (intent: Intent, since: Int64)]())
+        func follow(_ record: Record) {
+            if case .intent(let intent) = record { intents[intent.id] = (intent, intents[intent.id]?.since ?? time) }
+            if case .release(let id) = record { intents[id] = nil }
+        }
+        try archive.records(of: part.route.base).forEach(follow)
+        try node.load { loader in
+            try archive.fetch(part.route.base.parts) { _, content in
+                try content.get().withBytes(loader.append)
+                progress.add(ObjectName.partByteCount)
+                return true
+            }
+        }
+        for leg in part.route.legs {
+            try LogReader(archive: archive, leg: leg).read(
+                from: leg.offsets.lowerBound,
+                until: cut.time,
+                onObject: progress.add
+            ) { entry in
+                switch entry {
+                case .time(let marked): time = marked
+                case .record(let record): follow(record)
+                case .command(let command): try node.run(command)
+                }
+            }
+            try node.finishLog()
+        }
+        // Open transactions have no key in common, so their order does not matter.
+        for (intent, since) in intents.values.sorted(by: { $0.since < $1.since }) {
+            if let decision = try decisions.decision(of: intent.id, since: since) {
+                try node.complete(intent, by: decision)
+            }
+        }
+        return node
+    }
+
+    private func definitions(of part: Cut.Part) throws -> Definitions {
+        let timelines = part.route.legs.map(\.timeline)
+        let wanted = ObjectName(
+            .definitions,
+            of: timelines[timelines.count - 1].id,
+            at: max(part.note.definitionsTime, part.route.base.time)
+        )
+        var name = timelines.flatMap { $0.definitions.filter { $0.time <= cut.time } }.last ?? wanted
+        if name.time < wanted.time {
+            // A replica has the log of its primary, but not this object.
+            if catalog.timelines.values.contains(where: { $0.origin?.parent == wanted.timeline }),
+                name.time >= part.route.base.time
+            {
+                reporter.note(
+                    "Warning: a primary was replaced before it had uploaded \(wanted), so its users and indexes are those of \(WallTime(catalog.wallTime(at: name.time)))."
+                )
+            } else {
+                name = wanted
+            }
+        }
+        return try archive.read(name).withBytes(Definitions.init)
+    }
+}

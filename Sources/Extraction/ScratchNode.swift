@@ -1,0 +1,120 @@
+// A node without ports and files, in which one shard is rebuilt. It stays loading, so no key expires.
+
+internal import ApusArchive
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusConfiguration
+internal import ApusCoordination
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusNodeCommands
+internal import ApusProtocol
+internal import ApusServer
+internal import ApusStorage
+internal import ApusSystem
+internal import ApusTransactions
+internal import Synchronization
+
+/// Memory: has the data of the shard until its end. Thread: one.
+final class ScratchNode {
+    private final class Host: NodeHost {
+        let lastWarning = Mutex<String>("")
+        var supervision: Supervision { .no }
+        var heapByteCount: Int? { nil }
+        var directory: String? { nil }
+        func enterDirectory(_ path: String) -> String { path }
+        func raiseFileLimit(to count: Int) {}
+        func apply(_ directive: String, of configuration: Configuration) {}
+        func warning(about directive: String) -> String? { nil }
+        func configurationDidChange(_ configuration: Configuration) {}
+        func roleDidChange(isReplica: Bool) {}
+        func workerDidStart(_ pulse: Pulse) {}
+        func nodeIsReady() {}
+        func nodeDidEnd(failure: String?) {}
+    }
+
+    private let host = Host()
+    private let node: Node
+    private let replay: LogReplay
+
+    init(databaseCount: Int) throws {
+        var configuration = Configuration()
+        (configuration.databases, configuration.savePoints) = (max(1, databaseCount), [])
+        // The primary may have had higher limits than the usual ones.
+        (configuration.protoMaxBulkLength, configuration.clientQueryBufferLimit) = (1 << 40, 1 << 40)
+        let log = Log { [host] level, text in if level == .warning { host.lastWarning.withLock { $0 = text } } }
+        do {
+            node = try Node.make(configuration, log: log, host: host)
+            try node.startWorkers()
+        } catch {
+            throw ArchiveError(error.message)
+        }
+        replay = LogReplay(node.storage, file: "of the archive")
+    }
+
+    deinit { node.dispose() }
+
+    var commands: CommandTable { node.core.table }
+
+    /// Loads the RDB file whose pieces `feed` appends. A key that exists already keeps its value.
+    func load(_ feed: (DumpLoader) throws -> Void) throws {
+        let keys = KeyLoader(node.storage, keepsExpired: true)
+        defer { keys.waitForWorkers() }
+        let loader = DumpLoader("A base of the archive", into: keys, node.storage, node.configuration.current)
+        try feed(loader)
+        try loader.finish()
+    }
+
+    func run(_ command: Arguments) throws { try replay.add(command, isFromRedis: false) }
+
+    /// Waits until all commands have run.
+    func finishLog() throws {
+        try replay.finish()
+        guard node.replication.failedChangeCount.load(ordering: .relaxed) > 0 else { return }
+        throw ArchiveError("A change in the log cannot be repeated: \(host.lastWarning.withLock { $0 })")
+    }
+
+    func complete(_ intent: Intent, by decision: CommitDecision) throws {
+        guard
+            node.core.onFirstWorker({ [replay] in ShardAccess($0).complete(intent, by: decision, as: replay.session) })
+        else {
+            throw ArchiveError("The transaction \(intent.id) has a command that this version of Apus does not know.")
+        }
+    }
+
+    /// Creates and removes the indexes of a cluster, which are not in its log.
+    func adopt(_ table: SharedTable) throws {
+        let problems = withKeys { call in
+            call.executor.core.featureStates.flatMap { $0.adopt(table.values(of: .definition), call) }
+        }
+        if let (name, reason) = problems.first {
+            throw ArchiveError("The index \(name.text) cannot be restored: \(reason)")
+        }
+    }
+
+    /// Writes the keys of some slots as an RDB file, and returns their number.
+    func dump(
+        _ slots: SlotSet,
+        aliveAt wallTime: Int64,
+        hasDefinitions: Bool,
+        to output: @escaping @Sendable (Bytes) -> Void
+    ) -> Int {
+        withKeys { [storage = node.storage] call in
+            var (keyCount, hasAll) = (0, slots.count == slotCount)
+            storage.dump(call, hasDefinitions: hasDefinitions, to: output) { entry in
+                let isChosen = entry.expiry ?? .max >= wallTime && (hasAll || slots.contains(hashSlot(of: entry.key)))
+                if isChosen { keyCount += 1 }
+                return isChosen
+            }
+            return keyCount
+        }
+    }
+
+    private func withKeys<Result: Sendable>(_ body: @escaping @Sendable (Call) -> Result) -> Result {
+        node.core.onFirstWorker { executor in
+            var results: [Result] = []
+            executor.withPartitions(executor.core.partitions.all) { results.append(body(executor.call)) }
+            return results[0]
+        }
+    }
+}

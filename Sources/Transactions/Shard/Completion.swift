@@ -1,0 +1,58 @@
+// The commands with which a participant fulfils its intent.
+
+internal import ApusCommands
+package import ApusEngine
+internal import ApusProtocol
+
+struct Completion {
+    private let intent: Intent
+    private let statements: [Statement]
+    private let effects: [Statement]
+    /// Those that the home has made to its copies.
+    private let changes: [(item: ShardCommand, change: Statement)]
+
+    init(of intent: Intent, _ writeSet: CommitDecision.WriteSet, _ session: Session, _ shard: ShardAccess)
+        throws(StepError)
+    {
+        self.intent = intent
+        statements = try shard.find(intent.commands, for: session)
+        changes = Array(zip(writeSet.changes, try shard.find(writeSet.changes, for: session)))
+        effects = try shard.find(intent.effects?.changes.map(\.command) ?? [], for: session)
+    }
+
+    var ownStatements: [Statement] { statements + effects }
+
+    /// Writes the replies, unless the intent is that of a script.
+    func run(decidedAt time: Int64, _ session: Session, _ shard: ShardAccess) {
+        if let recorded = intent.effects { return shard.commit(recorded, as: effects, at: intent.time) }
+        shard.reply.version = intent.version
+        // Another node's clock must not make keys expire that were there at `prepare`, or are by the own clock.
+        shard.withTime(min(max(time, intent.time), shard.unixTime)) {
+            // The home's changes are applied where their commands stand among those of the intent.
+            var pending = changes[...]
+            shard.run(statements, for: session) { next in
+                let end = next.map { intent.commands[$0].index } ?? .max
+                while let (item, change) = pending.first, item.index < end {
+                    pending.removeFirst()
+                    shard.apply(change, isQuiet: item.isQuiet)
+                }
+            }
+        }
+        shard.reply.version = session.version
+    }
+}
+
+extension ShardAccess {
+    /// Commits an intent with which a log ends. Returns false if its commands cannot run here.
+    package func complete(_ intent: Intent, by decision: CommitDecision, as session: Session) -> Bool {
+        guard let writeSet = decision.writeSets.first(where: { $0.participant == intent.participant }),
+            let completion = try? Completion(of: intent, writeSet, session, self)
+        else { return false }
+        replay(as: session) { completion.run(decidedAt: decision.time, session, self) }
+        return true
+    }
+
+    func commit(_ effects: CallEffects, as changes: [Statement], at time: Int64) {
+        commit(Array(zip(changes, effects.changes.map(\.readers))), effects.messages, at: time)
+    }
+}
