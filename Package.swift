@@ -166,7 +166,7 @@ let package = Package(
         .executableTarget(
             name: "ApusProgram",
             dependencies: modules(["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"])
-                + modules(["Features", "System", "NodeCommands", "ClusterTool", "Console"]),
+                + modules(["Features", "System", "Storage", "NodeCommands", "ClusterTool", "Console"]),
             path: "Sources/apus",
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.

@@ -43,6 +43,7 @@ package final class Storage: @unchecked Sendable {
     package private(set) lazy var changeLog = ChangeLog(appendOnlyFile, host)
     package let confirmationWaits = ConfirmationWaits()
     package let logicalClock = LogicalClock()
+    package let loggedDefinitions = LoggedDefinitions()
 
     let isSnapshotRunning = Atomic<Bool>(false)
     /// Wakes the thread that writes the running snapshot.

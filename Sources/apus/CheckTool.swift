@@ -4,6 +4,7 @@ internal import ApusCommands
 internal import ApusFeatures
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusStorage
 internal import ApusSystem
 internal import Glibc
 
@@ -24,8 +25,10 @@ enum CheckTool {
 
     /// Checks or truncates an append-only file, and exits. `arguments` are the words after the tool's name.
     static func checkLog(_ arguments: [String]) -> Never {
-        let usage = "Usage: \(name(of: "aof")) [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>\n"
+        let usage =
+            "Usage: \(name(of: "aof")) [--fix|--accept-edits|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>\n"
         answerQuestion(arguments, usage: usage)
+        if arguments.count == 2, arguments[0] == "--accept-edits" { acceptEdits(arguments[1]) }
         guard let (goal, path) = parse(arguments) else { Launch.fail(usage) }
         let isManifest = path.hasSuffix(".manifest")
         var check = AOFCheck(
@@ -45,6 +48,37 @@ enum CheckTool {
         if !check.hasFailed { check.finish() }
         show(&check)
         exit(check.hasFailed ? 1 : 0)
+    }
+
+    /// Changes no file unless all consist of whole commands.
+    private static func acceptEdits(_ path: String) -> Never {
+        let paths = path.hasSuffix(".manifest") ? parts(of: path).map(\.path) : [path]
+        for writes in [false, true] {
+            for path in paths where !path.hasSuffix(".rdb") {
+                do {
+                    let old = contents(path)
+                    let new = try old.withBytes { file in
+                        let hasPreamble = old.first == UInt8(ascii: "R") || old.first == UInt8(ascii: "V")
+                        return try AOFResealing.reseal(
+                            file,
+                            from: hasPreamble
+                                ? RDBCheck(file, name: path, now: 0, valueTypes: Feature.allValueTypes).end : 0
+                        )
+                    }
+                    guard writes, new != old else { continue }
+                    try Files.replace(path, with: new)
+                    print("Wrote new checksums into \(path)")
+                    if new.indices.contains(where: { new[$0...].starts(with: LoggedDefinitions.recordName.utf8) }) {
+                        print(
+                            "If you have removed a FLUSHALL, also remove the PING \(LoggedDefinitions.recordName) after it, or the indexes stay deleted"
+                        )
+                    }
+                } catch {
+                    Launch.fail("Cannot accept \(path): \(error)\n")
+                }
+            }
+        }
+        checkLog([path])
     }
 
     /// Returns the words with which the tool for this format was started.

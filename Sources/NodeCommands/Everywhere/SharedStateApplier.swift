@@ -30,11 +30,16 @@ final class SharedStateApplier: @unchecked Sendable {
     private var definitions: SharedDefinitions = [:]
     private var libraryState: LibraryState?
     private var awaitsTick = false
+    /// The table that the node has started with, until it is compared with the append-only file.
+    private var savedTable: SharedTable?
+    private var hasStarted = false
+    private var isReviving = false
 
     /// Applies the entries that have changed since the last call.
     func applyTable(_ executor: Executor) {
         let node = executor.worker.node
         let table = node.sharedState.table.withLock { $0 }
+        if !exchange(&hasStarted, with: true) { savedTable = table }
         reported = reported.filter { table[$0.key] != nil }
         let entries = table.entries
         let fresh = entries.filter { reported[$0.key]?.version != $0.version }
@@ -52,7 +57,8 @@ final class SharedStateApplier: @unchecked Sendable {
     private func advance(_ executor: Executor) {
         applySettings(executor)
         applyLibraries(executor)
-        guard !awaitsTick, !settings.isEmpty || !libraries.isEmpty else { return }
+        logDefinitions(executor)
+        guard !awaitsTick, !settings.isEmpty || !libraries.isEmpty || !definitions.isEmpty else { return }
         awaitsTick = true
         executor.maintainer.afterNextTick { [self] executor in
             awaitsTick = false
@@ -81,6 +87,28 @@ final class SharedStateApplier: @unchecked Sendable {
             for state in executor.core.featureStates { failures.merge(state.adopt(values, executor.call)) { $1 } }
         }
         report(entries.map { ($0, failures[$0.key.name]) }, executor.worker.node)
+    }
+
+    /// First brings back the indexes of an append-only file that was cut back.
+    private func logDefinitions(_ executor: Executor) {
+        let node = executor.worker.node
+        let (logged, conditions) = (node.storage.loggedDefinitions, node.core.conditions.current)
+        guard !conditions.isLoading, !isReviving else { return }
+        let undone = savedTable.take().map(logged.takeUndone) ?? []
+        guard !conditions.isReplica else { return }
+        guard !undone.isEmpty else {
+            return logged.record(node.sharedState.table.withLock { $0 }, in: node.storage, executor)
+        }
+        isReviving = true
+        executor.featureHost?.share { _ in
+            Dictionary(uniqueKeysWithValues: undone.map { ($0.key.name, $0.value) })
+        } then: { [self] failure in
+            let names = undone.map(\.key.name.shown).joined(separator: ", ")
+            node.log.warning(
+                "The append-only file ends before the last change of these indexes, so they return to its state: \(names). \(failure ?? "")"
+            )
+            node.core.post(.perform { _ in self.isReviving = false }, to: 0)
+        }
     }
 
     private func applySettings(_ executor: Executor) {

@@ -40,11 +40,20 @@ struct AOFBlock {
     /// Returns the offset in the change log from the last line of a block; nil if the line does not match the block's
     /// bytes.
     func logOffset(in line: Bytes) -> Int64? {
-        let words = line.array.dropFirst(Self.endPrefix.count).split(separator: UInt8(ascii: " "))
-        guard words.count == 3, let offset = Array(words[1]).withBytes({ parseInteger($0) }),
-            line.isEqual(to: end(logOffset: offset))
-        else { return nil }
-        return offset
+        Self.numbers(in: line).flatMap { line.isEqual(to: end(logOffset: $0.logOffset)) ? $0.logOffset : nil }
+    }
+
+    /// Reads the last line of a block.
+    static func numbers(in line: Bytes) -> (byteCount: Int64, logOffset: Int64)? {
+        let words = line.array.dropFirst(endPrefix.count).split(separator: UInt8(ascii: " "))
+        let numbers = words.prefix(2).compactMap { Array($0).withBytes { parseInteger($0) } }
+        return words.count == 3 && numbers.count == 2 ? (numbers[0], numbers[1]) : nil
+    }
+
+    /// Whether the line is intact, and was written for a block of another size. No crash leaves that.
+    func wasEdited(endingWith line: Bytes) -> Bool {
+        guard let numbers = Self.numbers(in: line), numbers.byteCount != byteCount else { return false }
+        return !line.hasSuffix(Array(end(logOffset: numbers.logOffset).suffix(18)))
     }
 }
 

@@ -11,6 +11,8 @@ public struct AOFError: Error, Equatable {
         case damagedBlock(intactEnd: Int)
         /// A block ends here, but its first line is missing.
         case blockEndWithoutBegin
+        /// The block at `offset` has lost or gained commands.
+        case editedBlock
         /// A later version has written the file (`AOFFormat`). The file is not damaged, and must not be repaired.
         case newerFormat(Int)
     }
@@ -31,6 +33,7 @@ extension AOFError: CustomStringConvertible {
         case .syntax(let error): "\(error) at byte \(offset)"
         case .damagedBlock(let intactEnd):
             "the block at byte \(offset) is damaged, but intact data follow until byte \(intactEnd)"
+        case .editedBlock: "the block at byte \(offset) has another size than when it was written"
         case .blockEndWithoutBegin: "the block that ends at byte \(offset) has no beginning"
         case .newerFormat(let format):
             "its format \(format) is newer than \(AOFFormat.version), the newest that this version of Apus reads. "

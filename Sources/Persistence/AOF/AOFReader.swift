@@ -231,7 +231,7 @@ public final class AOFReader {
             // A newer format may end its blocks in another way, so this check cannot wait for the checksum.
             try AOFFormat.check(comment, at: bufferPosition + start)
             if comment.isEqual(to: AOFBlock.begin) || comment.hasPrefix(AOFBlock.endPrefix) {
-                closeBlock(at: start, with: comment)
+                try closeBlock(at: start, with: comment)
                 return true
             }
         }
@@ -248,10 +248,12 @@ public final class AOFReader {
         return true
     }
 
-    private func closeBlock(at end: Int, with line: Bytes) {
+    private func closeBlock(at end: Int, with line: Bytes) throws(AOFError) {
         var block = AOFBlock()
         block.update(with: buffer.bytes[readEnd..<end])
         guard let logOffset = block.logOffset(in: line) else {
+            // As a torn end, the other commands of the block would be dropped.
+            if block.wasEdited(endingWith: line) { throw AOFError(.editedBlock, at: intactByteCount) }
             phase = .search
             return
         }

@@ -230,6 +230,9 @@ extension Storage {
                     if let loader = keys { try storing(path, loader.finish) }
                     keys = nil
                     try replay.add(arguments, isFromRedis: !reader.hasBlocks)
+                    if arguments.count == 2, arguments[0].isWord("PING") {
+                        loggedDefinitions.follow(record: arguments[1])
+                    }
                     position = nil
                 case .logOffset(let offset): logOffset = offset
                 case .position(let noted): position = noted
@@ -265,7 +268,7 @@ extension Storage {
             if error.isNewerFormat { throw .text("Cannot load the append only file \(path): \(error)") }
             throw .text(
                 "Bad file format reading the append only file \(path): \(error). Make a backup of your AOF file, then use "
-                    + "redis-check-aof --fix"
+                    + "redis-check-aof --fix, which drops all later commands. If you have edited the file, keep them with: apus check aof --accept-edits \(manifestPath)"
             )
         }
     }
