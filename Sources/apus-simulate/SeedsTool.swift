@@ -83,7 +83,7 @@ struct SeedsTool: AsyncParsableCommand {
             var piloted = AutopilotRun(seed: seed, size: isSmall ? .small : .full)
             if isOnlyAutopilot { return Outcome(seed, piloted.run(), of: [piloted.cluster]) }
             var members = MembershipRun(seed: seed, usesClassicMembership: isClassic)
-            let transactions: DataRun.Transactions = seed % 2 == 0 ? .isolated : .none
+            let transactions: DataRun.Transactions = seed % 8 == 0 ? .archived : seed % 2 == 0 ? .isolated : .none
             if isSmall {
                 var data = DataRun(
                     seed: seed,

@@ -19,6 +19,26 @@ import Testing
         #expect(run.transactionCount > 0)
     }
 
+    @Test(arguments: 0..<8 as Range<UInt64>) func `are whole in each cut of the archive`(seed: UInt64) {
+        var run = DataRun(
+            seed: seed,
+            size: .small,
+            episode: seed < 2 ? Episode(.migration) : nil,
+            transactions: .archived
+        )
+
+        let failure = run.run()
+
+        #expect(failure == nil, "\(failure?.description ?? "")")
+        #expect(run.transactionCount > 0)
+    }
+
+    @Test func `are torn in a cut if messages do not carry the clock`() {
+        var run = DataRun(seed: 1, size: .small, episode: Episode(.migration), transactions: .archivedWithoutClock)
+
+        #expect(run.run()?.finding.contains("in the cut at") == true)
+    }
+
     @Test func `are torn without locks`() {
         let isFound = (0..<12 as Range<UInt64>).contains { seed in
             var run = DataRun(

@@ -54,6 +54,7 @@ def parse_arguments() -> argparse.Namespace:
         text = f"the nodes ignore {name}, and the checks of isolation must find anomalies"
         add(f"--skip-{name}", dest="skipped", action="store_const", const=name, default="", help=text)
     add("--recovery-seconds", type=float, help="how long a recovery may take (120, or 40 with --autopilot)")
+    add("--restores", type=int, default=0, help="keep an archive, and check this many random moments of it (0)")
     add("--keep-going", action="store_true", help="replace a cluster that has failed by a new one")
     add("--autopilot", nargs="*", choices=KINDS, metavar="KIND", help=f"with these faults, or all: {', '.join(KINDS)}")
     add("--single", action="store_true", help="with --autopilot: no pairs of faults, and no growing or draining")
@@ -62,12 +63,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.set_defaults(transaction_rate=1000 if arguments.skipped else 100)
     if arguments.refusals is not None:
         others = (arguments.autopilot, arguments.replicas, arguments.append_only)
-        if (
-            any(each is not None for each in others)
-            or arguments.matrix
-            or arguments.skipped
-            or arguments.writes
-        ):
+        if any(each is not None for each in others) or arguments.matrix or arguments.skipped or arguments.writes:
             parser.error("--refusals has its own cluster and clients, which the other options would change")
         parser.set_defaults(replicas=0, quorum=0, append_only="always", recovery_seconds=120)
     elif arguments.autopilot is None:
@@ -98,7 +94,9 @@ def settings_of_jobs(arguments: argparse.Namespace) -> list[Settings]:
     per_fault = arguments.transactions / arguments.faults if arguments.faults else 0
     of_transactions = (arguments.transaction_rate, arguments.skipped, per_fault)
     return [
-        Settings(seed, replicas, workers, append_only, *shared, *of_transactions, arguments.refusals)
+        Settings(
+            seed, replicas, workers, append_only, *shared, *of_transactions, arguments.refusals, arguments.restores
+        )
         for seed, (replicas, workers, append_only) in enumerate(variants, arguments.seed)
     ]
 

@@ -42,6 +42,8 @@ class Server:
         self.folder.mkdir()
         own = {"port": PORT, "bind": self.host, "bind-source-addr": self.host, "dir": self.folder}
         own["gateway-consistency"] = "strict" if self.is_strict else "per-key"
+        if settings.restores:
+            own |= {"archive-url": f"file://{folder}/archive", "archive-interval": 1}
         directives = settings.directives() | own | ({"http-bind": self.host} if settings.kinds else {})
         self._options = [word for name, value in directives.items() for word in (f"--{name}", str(value))]
         self._process: subprocess.Popen[bytes] | None = None

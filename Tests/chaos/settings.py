@@ -43,12 +43,15 @@ class Settings:
     transactions_per_fault: float = 0
     #: The kinds of faults for a cluster whose shards refuse commands; empty for other clusters.
     refusals: tuple[str, ...] = ()
+    #: The number of moments that are restored at the end; 0 for a cluster without an archive.
+    restores: int = 0
 
     def __str__(self) -> str:
         if self.refusals:
             return f"--seed {self.seed} --workers {self.workers} --refusals {' '.join(self.refusals)}"
         mode = f" --autopilot {' '.join(self.kinds)}{' --single' * self.is_single}" if self.kinds else ""
         mode += f" --skip-{self.skipped}" if self.skipped else ""
+        mode += f" --restores {self.restores}" if self.restores else ""
         return (
             f"--seed {self.seed} --replicas {self.replicas} --workers {self.workers} "
             f"--append-only {self.append_only} --quorum {self.quorum}{mode}"

@@ -54,6 +54,16 @@ class TransactionHistory:
         journals = {key: final[key] for key in self._journals}
         return [*self._found, *self._check_strings(final), *serial_order.anomalies(self._transactions, journals)]
 
+    def torn_in(self, values: Mapping[str, Sequence[bytes]]) -> Iterator[Anomaly]:
+        """Checks the data of any moment."""
+        if sum(balances := [sum(amounts(values[key])) for key in self.accounts]):
+            yield Anomaly(Kind.UNBALANCED, 0, f"{self.accounts} are {balances}")
+        if len(set(counts := [sum(amounts(values[key])) for key in self.counters])) > 1:
+            yield Anomaly(Kind.PARTIAL, 0, f"{self.counters} are {counts}")
+        for transaction in self._transactions:
+            if len({each.value in values[each.key] for each in transaction.operations if each.value}) > 1:
+                yield Anomaly(Kind.PARTIAL, 0, str(transaction))
+
     def journal(self, tag: str, team: str, is_append: bool) -> str:
         """Returns the present journal that a team of clients has in a slot."""
         with self._lock:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Generic, TypeVar
 
+from archive_check import ArchiveCheck
 from cluster import Cluster, Layout, Servers
 from contents import read_lists
 from gateway_history import GatewayHistory
@@ -56,7 +57,8 @@ class Tally:
             "{rounds} rounds, {faults} faults, {primaries} new primaries, {slots} moved slots, {reads} reads, "
             "{writes} writes acknowledged, {unknown} unknown, {gateway} commands on the gateway, {pops} pops, "
             "{gateway unknown} unknown there, {transactions} transactions across shards, "
-            "{transactions unknown} unknown, {searches} searches, {lost} lost, {failures} failed clusters"
+            "{transactions unknown} unknown, {searches} searches, {restores} restores, "
+            "{lost} lost, {failures} failed clusters"
         ).format_map(self.counts)
 
 
@@ -81,11 +83,14 @@ class Trial(abc.ABC, Generic[AnyLayout]):
     def run(self, is_enough: Callable[[Tally], bool]) -> None:
         """Runs at least one round, and reports a failure."""
         try:
-            layout = self._round(self._form())
+            layout = self._form()
+            start = self._wait_for_archive()
+            layout = self._round(layout)
             while not self._has_result() and not is_enough(self.tally):
                 layout = self._round(layout)
             # A round checks only its own lists, but may have damaged older ones.
             self._check(self._workload.histories(), [*self._gateway.histories, *self._transactions.histories])
+            self._check_archive(start)
         except (Unsettled, Exited, Violation) as problem:
             self._problem = str(problem)
         finally:
@@ -173,6 +178,25 @@ class Trial(abc.ABC, Generic[AnyLayout]):
         for history in histories:
             history.reads.append(Read(lists[history.key], "the check after the round", time.monotonic()))
         return layout
+
+    def _wait_for_archive(self) -> float:
+        """Returns a moment that can be restored."""
+
+        def recent_moment() -> float:
+            moment = time.monotonic() - 2
+            ArchiveCheck(self._folder).require_window(moment, moment)
+            return moment
+
+        return self._cluster.wait_until(recent_moment) if self._settings.restores else 0
+
+    def _check_archive(self, start: float) -> None:
+        if not self._settings.restores or self._anomalies:
+            return
+        check, end = ArchiveCheck(self._folder), time.monotonic()
+        self._cluster.wait_until(lambda: check.require_window(start, end))
+        moments = [self._chance.uniform(start, end) for _ in range(self._settings.restores)]
+        self._anomalies += check.anomalies(moments, self._workload.histories(), self._transactions.histories)
+        self.tally.counts["restores"] = len(moments)
 
     def _conclude(self) -> None:
         self.tally.counts["lost"] = sum(anomaly.kind is Kind.LOST for anomaly in self._anomalies)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the Promela models of hand-over.md and transactions.md in docs/internals. Needs `spin` and `gcc`.
+"""Checks the Promela models of the protocols in docs/internals. Needs `spin` and `gcc`.
 
 Each configuration either holds in an exhaustive search, or must violate one named invariant. The violations show that
 the models find the faults of the old rules, need each new rule, and reach writes after each kind of hand-over.
@@ -109,6 +109,9 @@ SMALL = [
     without("scripts", "VOTES_OF_READERS", "serializable"),
     without("scripts", "ORDER_OF_SHARDS", "noDeadlock", "FAULTS=0"),
     without("scripts", "QUEUE_BEFORE_CALLS", "noStarvation", ENDLESS),
+    Configuration("cut", "a transaction, a move, any failovers and clocks", ""),
+    Configuration("cut", "reaches a completion after the move", "", "noCompletionAfterMove"),
+    *(without("cut", rule, "wholeCut") for rule in ("CLOCK_ON_LINKS", "CLOCK_IN_MOVES", "LAST_MARK", "COMPLETION")),
 ]
 
 LARGE = [

@@ -73,6 +73,7 @@ LONG_RUNS = [
     planned(parts.BUILD_SIMULATOR, 180, HEADERS, mode=Mode.IDLE),
     planned(parts.UNTIMED, 1080, RELEASE, "--quick"),
     planned(parts.CHAOS, 100, RELEASE),
+    planned(parts.CHAOS_ARCHIVE, 140, RELEASE),
     planned(parts.CHAOS_COPIES, 120, RELEASE),
     planned(parts.CHAOS_REFUSALS, 40, RELEASE),
     planned(parts.CHAOS_CONTROL, 60, RELEASE),

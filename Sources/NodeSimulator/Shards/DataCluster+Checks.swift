@@ -21,7 +21,7 @@ extension DataCluster {
             return checkWrites(to: key, on: owner, since: start) + checkCopies(of: key, on: owner)
         }
         // Without a quorum, transactions must only leave no record behind.
-        return findings + (quorum > 0 ? transactions?.check(lists) ?? [] : [])
+        return findings + (quorum > 0 ? (transactions?.check(lists) ?? []) + (archive?.check(self) ?? []) : [])
     }
 
     /// Whether a node waits for no hand-over, and has caught up if it is a replica.

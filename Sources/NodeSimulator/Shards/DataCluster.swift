@@ -58,6 +58,7 @@ final class DataCluster {
     var requests: [(node: Int, effect: ClusterEffect)] = []
     /// Nil if clients send only single writes.
     var transactions: SimulatedTransactions?
+    var archive: SimulatedArchive?
     private var writeCount = 0
 
     init(_ simulation: Simulation, keys: [ListKey], quorum: Int, nodeTimeout: Duration, random: SeededGenerator) {
@@ -84,6 +85,7 @@ final class DataCluster {
         simulation.run(for: duration)
         let awake = awake
         for number in awake { carryOutEffects(of: number) }
+        archive?.disturbClocks(of: awake, in: self)
         checkOwnership(among: awake)
         for number in awake { replicate(number, among: awake) }
         for number in awake { release(number) }

@@ -6,6 +6,7 @@ internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
+internal import ApusSystem
 internal import ApusTransactions
 
 /// A list that clients append to.
@@ -31,6 +32,8 @@ final class DataNode {
         /// The hash of the log up to and including this change. Equal hashes mean that two logs are equal up to this
         /// change.
         let hash: UInt64
+        /// By the `LogicalClock`.
+        let time: Int64
     }
 
     /// Keeps the changes of an engine. It does not refer to the engine, which would then never be freed.
@@ -38,6 +41,8 @@ final class DataNode {
         var log: [Change] = []
         var history: UInt64 = 0
         var isFollowing = false
+        let clock = LogicalClock(unixMicroseconds: 0, at: 0)
+        var nanoseconds: Int64 = 0
         var readingWorkers: UInt64 { 0 }
 
         func record(_ effects: Effects) {
@@ -50,7 +55,7 @@ final class DataNode {
         func append(_ content: Change.Content) {
             // Only one node makes changes under a replication ID, so the ID identifies them.
             let hash = ((log.last?.hash ?? 14_695_981_039_346_656_037) ^ history) &* 1_099_511_628_211 &+ 1
-            log.append(Change(content: content, history: history, hash: hash))
+            log.append(Change(content: content, history: history, hash: hash, time: clock.time(at: nanoseconds)))
         }
     }
 
@@ -61,7 +66,7 @@ final class DataNode {
     private let keys: [ListKey]
     private var client: TestClient
     /// The keys whose import has begun in the log, and has not ended.
-    private var imports: [ListKey] = []
+    private(set) var imports: [ListKey] = []
 
     /// - Parameter log: the changes that the process finds on its disk, or copies from its primary.
     init(keys: [ListKey], history: UInt64, log: [Change] = []) {
@@ -82,7 +87,15 @@ final class DataNode {
     }
 
     /// Sets the clock of the engine.
-    func advance(to time: Instant) { engine.advance(milliseconds: time.milliseconds - engine.now) }
+    func advance(to time: Instant) {
+        engine.advance(milliseconds: time.milliseconds - engine.now)
+        recorder.nanoseconds = engine.executors[0].host.monotonicNanoseconds
+        observe(log.last?.time ?? 0)
+    }
+
+    var clock: LogicalClock { recorder.clock }
+    var logicalTime: Int64 { clock.exactTime(at: recorder.nanoseconds) }
+    func observe(_ time: Int64) { clock.observe(time, at: recorder.nanoseconds) }
 
     // MARK: Commands
 
@@ -137,6 +150,16 @@ final class DataNode {
     // MARK: Transactions
 
     var transactions: TransactionTable { engine.core.transactions }
+
+    /// Commits the intents that have a decision, as an extraction from the archive does.
+    func complete(by records: [Record]) {
+        for case .intent(let intent) in transactions.records {
+            transactions.release(intent.id, at: engine.now)
+            for case .decision(let decision) in records where decision.id == intent.id {
+                precondition(ShardAccess(engine.executors[0]).complete(intent, by: decision, as: client.session))
+            }
+        }
+    }
 
     // MARK: Replication
 

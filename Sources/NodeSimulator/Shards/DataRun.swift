@@ -21,6 +21,8 @@ public struct DataRun {
         case none, isolated
         /// No command waits for reserved keys. The checks must notice that.
         case withoutLocks
+        /// They must also be whole in each cut of the logs, which needs the clock in the messages.
+        case archived, archivedWithoutClock
     }
 
     private let data: DataCluster
@@ -67,6 +69,9 @@ public struct DataRun {
         let replicas = Array(primaryCount..<nodeCount)
         shards = [[0] + replicas.prefix(replicaCount), [1] + replicas.suffix(replicaCount), Array(2..<primaryCount)]
         (self.size, self.episode) = (size, episode)
+        if [.archived, .archivedWithoutClock].contains(transactions) {
+            data.archive = SimulatedArchive(carriesClock: transactions == .archived)
+        }
         if transactions != .none {
             data.transactions = SimulatedTransactions(in: data, skipsLocks: transactions == .withoutLocks)
         }

@@ -143,6 +143,8 @@ struct SimulatedMigration {
     private mutating func grant(in cluster: DataCluster) -> Step {
         let permission = cluster.simulation.administer(source.number) { release.permit(&$0, at: $1) }
         guard let permission else { return .ended }
+        // The grant follows the note TIME.
+        if cluster.archive?.carriesClock == true { cluster[target.number].observe(cluster[source.number].logicalTime) }
         guard let offer = permission.offer else { return .deliver(offer: nil) }
         cluster.carryOutEffects(of: source.number)
         resume(in: cluster)

@@ -34,6 +34,7 @@ final class DataGateways: SimulatedNetwork {
                 in: self,
                 seed: cluster.random.next()
             )
+            if cluster.archive?.carriesClock == true { workers[number]?.clock = cluster[number].clock }
         }
     }
 

@@ -137,7 +137,7 @@ final class SimulatedTransactions {
     }
 
     /// The transactions that two lists share must be in both or in neither, once, and in the same order.
-    private func contradictions(in lists: [(key: ListKey, numbers: [Int])]) -> [String] {
+    func contradictions(in lists: [(key: ListKey, numbers: [Int])]) -> [String] {
         lists.indices.flatMap { index in lists[..<index].map { ($0, lists[index]) } }.compactMap { one, other in
             func isShared(_ number: Int) -> Bool {
                 appends[number].map { $0.keys.contains(one.key) && $0.keys.contains(other.key) } ?? false
