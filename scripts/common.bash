@@ -73,10 +73,10 @@ need_old_redis_py() {
         fail "redis-py 5.2 could not be installed"
 }
 
-# need_peer FOLDER PROGRAM VERSION installs a server from conda-forge. Without micromamba, measurements leave that
+# need_peer FOLDER PACKAGE VERSION [PROGRAM] installs a server from conda-forge. Without micromamba, measurements leave that
 # server out, and tests fail.
 need_peer() {
-    [ ! -x "$cache/$1/bin/$2" ] || return 0
+    [ ! -x "$cache/$1/bin/${4:-$2}" ] || return 0
     if command -v micromamba >/dev/null; then
         say "installing $2 $3"
         micromamba create --quiet --yes --prefix "$cache/$1" --override-channels --channel conda-forge "$2=$3"
@@ -88,6 +88,8 @@ need_peer() {
 need_valkey() { need_peer valkey valkey-server 9.1; }
 
 need_redis8() { need_peer redis8 redis-server 8.8; }
+
+need_minio() { need_peer minio minio-server 2025 minio; }
 
 # Unpacks packages of Debian into a folder of the cache with the name of the first. Installing them would start services.
 need_unpacked() (

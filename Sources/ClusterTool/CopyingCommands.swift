@@ -78,7 +78,12 @@ struct Restore: ClusterCommand {
         access.acceptsSingleServer = true
         let selection = Selection(patterns: match, hasUsers: !noUsers, shiftsExpiries: shiftExpiries)
         try consent.carryOut(
-            RemoteCluster(entry: named.entry, access).restoring(from: paths, copying.options, selection, terminal),
+            RemoteCluster(entry: named.entry, access).restoring(
+                from: paths,
+                copying.options,
+                selecting: selection,
+                terminal
+            ),
             terminal
         )
     }

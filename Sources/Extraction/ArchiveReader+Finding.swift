@@ -1,9 +1,10 @@
 // Searches the log for a command or a key.
 
 internal import ApusAdmin
-package import ApusArchive
+internal import ApusArchive
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem
 

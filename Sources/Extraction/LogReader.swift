@@ -1,6 +1,7 @@
 // Turns the objects of a timeline back into the entries of its log.
 
 internal import ApusArchive
+internal import ApusCommands
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusTransactions

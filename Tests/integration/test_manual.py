@@ -27,6 +27,7 @@ GUIDES = [
     "single-shard",
     "replication",
     "persistence",
+    "archive",
     "operations",
     "security",
     "scripts",

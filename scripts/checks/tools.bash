@@ -5,7 +5,7 @@ declare -A debian_packages=(
     [lint]="eslint git node-chalk node-js-yaml node-strip-ansi node-text-table node-typescript shellcheck"
     [model]="spin gcc libc6-dev"
     [integration]="chromium chromium-driver fonts-inter nginx-light ruby-sidekiq redis-server redis-tools valgrind
-        binutils iproute2 openssl"
+        binutils curl iproute2 openssl"
     [chaos]="iproute2 nftables util-linux"
     [fuzz]="redis-server"
     [conformance]="redis-tools tcl tcl-tls openssl procps"
@@ -33,7 +33,7 @@ install_tools() {
         [[ $part =~ ^(unit|simulate|package)$ ]] || need_python
         if [[ $part =~ ^(integration|races|fuzz)$ ]]; then need_valkey; fi
         if [[ $part =~ ^(integration|races|redis-py)$ ]]; then need_redis8; fi
-        if [ "$part" = integration ]; then need_prometheus && need_old_redis_py; fi
+        if [ "$part" = integration ]; then need_prometheus && need_old_redis_py && need_minio; fi
         if [ "$part" = install ]; then need_packing_tools; fi
     done
 }

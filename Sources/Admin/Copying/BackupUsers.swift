@@ -1,6 +1,7 @@
 // The users in a backup from an archive. A restore creates those that are missing. It changes no other, because that
 // could lock out the clients and the nodes themselves.
 
+internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
 

@@ -11,7 +11,7 @@ extension RemoteCluster {
     package func restoring(
         from paths: [String],
         _ options: CopyOptions,
-        _ selection: Selection = Selection(),
+        selecting selection: Selection = Selection(),
         _ reporter: any Reporter
     ) throws -> Change {
         let manifest = paths.count == 1 && Files.isFolder(paths[0]) ? try BackupManifest(in: paths[0]) : nil

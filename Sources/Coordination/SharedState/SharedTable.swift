@@ -39,7 +39,7 @@ public struct SharedTable: Equatable, Sendable {
 
     /// Stores the entries that are newer than the present ones. Returns whether there were any.
     @discardableResult
-    mutating func merge(_ entries: [SharedEntry]) -> Bool {
+    package mutating func merge(_ entries: [SharedEntry]) -> Bool {
         var hasChanged = false
         for entry in entries {
             let former = byKey[entry.key]

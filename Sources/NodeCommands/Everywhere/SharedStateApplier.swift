@@ -103,7 +103,7 @@ final class SharedStateApplier: @unchecked Sendable {
         executor.featureHost?.share { _ in
             Dictionary(uniqueKeysWithValues: undone.map { ($0.key.name, $0.value) })
         } then: { [self] failure in
-            let names = undone.map(\.key.name.shown).joined(separator: ", ")
+            let names = undone.map(\.key.text.debugDescription).joined(separator: ", ")
             node.log.warning(
                 "The append-only file ends before the last change of these indexes, so they return to its state: \(names). \(failure ?? "")"
             )
