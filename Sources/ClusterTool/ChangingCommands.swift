@@ -112,7 +112,7 @@ struct Move: ClusterCommand {
             wanted.formUnion(range)
         }
         let cluster = try options.cluster(or: Endpoint(naming: target))
-        try consent.carryOut(cluster.moving(wanted, to: Endpoint.plainName(target)), terminal)
+        try consent.carryOut(cluster.moving(wanted, to: cluster.memberName(for: Endpoint.plainName(target))), terminal)
     }
 }
 
@@ -128,6 +128,6 @@ struct Failover: ClusterCommand {
 
     func run(_ terminal: Terminal) throws {
         let cluster = try options.cluster(or: Endpoint(naming: replica))
-        try consent.carryOut(cluster.promoting(Endpoint.plainName(replica)), terminal)
+        try consent.carryOut(cluster.promoting(cluster.memberName(for: Endpoint.plainName(replica))), terminal)
     }
 }

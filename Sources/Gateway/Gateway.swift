@@ -91,6 +91,7 @@ package final class Gateway {
         listLinks()
         haveLinksChanged = true
         coordination.forgetTerms()
+        ShardAccess(executor).invalidateSlots(openedSince: former.map, in: map)
         let hasNewOwners = !topology.hasSameOwners(as: former)
         for forwarder in forwarders.valuesByKey { forwarder.topologyDidChange(hasNewOwners: hasNewOwners) }
     }

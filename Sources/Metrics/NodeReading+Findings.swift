@@ -1,5 +1,6 @@
 // The problems that a node knows about itself, for `apus_finding` and for `cluster_findings` in CLUSTER INFO.
 
+internal import ApusArchiver
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine

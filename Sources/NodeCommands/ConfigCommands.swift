@@ -1,6 +1,7 @@
 // CONFIG, which reads and changes the configuration for all workers, rewrites the configuration file, and resets
 // statistics.
 
+internal import ApusArchiver
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration

@@ -171,7 +171,7 @@ QUICK = [
 GATEWAY_FILES = [name for name in FILES if name.startswith("unit/type/")] + [
     "unit/expire", "unit/keyspace", "unit/scan", "unit/sort", "unit/bitops", "unit/bitfield", "unit/geo", "unit/hyperloglog",
     "unit/multi", "unit/protocol", "unit/introspection", "unit/introspection-2", "unit/info-command", "unit/slowlog",
-    "unit/other", "unit/dump", "unit/quit", "unit/pubsub", "unit/scripting", "unit/functions",
+    "unit/other", "unit/dump", "unit/quit", "unit/pubsub", "unit/scripting", "unit/functions", "unit/tracking",
 ]
 
 # Changes to the suite: the file, a text, and its replacement, in which & stands for the text.

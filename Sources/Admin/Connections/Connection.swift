@@ -127,12 +127,14 @@ package final class Connection: @unchecked Sendable {
     func nodeOfGateway() throws -> NodeLine? {
         // Only a gateway hides the cluster, and yet knows the second command.
         let replies = try pipeline([["CLUSTER", "MYID"], ["CLUSTER", "TRANSACTIONS"]])
-        guard replies[0].error != nil, replies[0].errorKind == nil, replies[1].error != replies[0].error,
-            try info("server")["apus_version"] != ""
+        guard replies[0].error != nil, replies[0].errorKind ?? .noPermission == .noPermission,
+            replies[1].error != replies[0].error,
+            case let info = InfoFields(try attempt("INFO", "server")), info["apus_version"] != "",
+            info["redis_mode"] != "cluster"
         else { return nil }
         let request: Request = ["CLUSTER", "RELAY", "MYSELF", "CLUSTER", "NODES"]
         let reply = try pipeline([request])[0]
-        guard reply.error != replies[0].error || replies[1].error == nil else { return nil }
+        guard reply.error?.hasSuffix("cluster support disabled") != true || replies[1].error == nil else { return nil }
         guard reply.error == nil || reply.errorKind != nil else {
             throw AdminError(
                 "\(address) is the gateway of a node that is older than this tool. Name that node's `port`, from which the tool finds all shards."

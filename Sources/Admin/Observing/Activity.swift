@@ -112,7 +112,7 @@ package struct ActivityReading: Sendable {
     /// The commands of this tool and of replicas, which would fill the ranks of a quiet cluster.
     private static let ownCommands: Set<String> = [
         "info", "client|list", "hotkeys|sample", "cluster|relay", "cluster|nodes", "cluster|info", "cluster|plan",
-        "cluster|transactions", "config|get", "replconf",
+        "cluster|transactions", "config|get", "replconf", "acl|list", "function|list", "cluster|slot-stats",
     ]
 
     private static func whole(_ number: Double) -> Int { Int(min(number, 1e15).rounded(.up)) }

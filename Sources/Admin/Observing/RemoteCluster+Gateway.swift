@@ -1,6 +1,16 @@
 // Lets a tool begin at the address of a gateway.
 
+internal import ApusCluster
+
 extension RemoteCluster {
+    /// Returns the id of a node if `name` is the address of its gateway, and else that name.
+    package func memberName(for name: String) throws -> String {
+        guard try survey().node(named: name) == nil, name.count < 6 || !name.allSatisfy(\.isHexDigit),
+            let address = NodeAddress(name)
+        else { return name }
+        return (try? connection(to: address).nodeOfGateway())?.id.description ?? name
+    }
+
     /// Returns the cluster behind the entry if that is a gateway, and else this one.
     ///
     /// - Parameter onlyReads: whether the gateway can relay all commands, so that no other port must be reachable.

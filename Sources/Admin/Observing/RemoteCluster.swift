@@ -2,6 +2,7 @@
 
 package import ApusCluster
 internal import ApusLink
+internal import ApusProtocol
 internal import Synchronization
 
 /// Connects only to the entry node, to nodes that members name, and to those that the operator adds.

@@ -24,7 +24,7 @@ struct Admission {
             // a command passes, because its entry node has admitted the whole.
             if executor.obstacles.contains(.paused), work.session.replyMode != .forbidden,
                 executor.adopted.isPausedByGateway(work.flags, at: executor.now),
-                work.session.router?.role(of: work.command, isQueued: true) != .copy
+                work.session.router?.wantsShare != true
             {
                 work.session.isPostponedToBlock = work.command.flags.contains(.blocking)
                 return .postpone(.pause)

@@ -67,8 +67,12 @@ package protocol SessionRouter: AnyObject {
     func relays(_ message: Bytes, to channel: Bytes) -> Bool
     /// The running command has read a key that has changed lately. It needs `Obstacles.reportsAges`.
     func didRead(slot: Int, ageMicroseconds: UInt32)
+    /// Whether the commands are this node's share of one that an entry node has admitted.
+    var wantsShare: Bool { get }
+    /// Returns nil if the command is not logged here.
+    ///
     /// - Parameter isQueued: whether the command runs within a transaction.
-    func role(of command: Command, isQueued: Bool) -> CommandLog.Role
+    func role(of command: Command, isQueued: Bool) -> CommandLog.Role?
     /// The session has begun or ended a subscription.
     func subscriptionDidChange(_ topic: Topic, isOn: Bool)
     /// Takes the place of a message to a tracking client.
@@ -89,7 +93,8 @@ extension SessionRouter {
     package func scriptNeedsOtherShards() {}
     package func didRead(slot: Int, ageMicroseconds: UInt32) {}
     package func subscriptionDidChange(_ topic: Topic, isOn: Bool) {}
-    package func role(of command: Command, isQueued: Bool) -> CommandLog.Role { .whole }
+    package func role(of command: Command, isQueued: Bool) -> CommandLog.Role? { .whole }
+    package var wantsShare: Bool { false }
     package func watchesDidEnd() {}
     package func sessionDidEnd() {}
 }

@@ -1,6 +1,8 @@
 // Lets an entry node show and count the commands that it forwards, as its client has sent them.
 
+package import ApusCluster
 package import ApusCommands
+internal import ApusKeyspace
 package import ApusProtocol
 
 extension ShardAccess {
@@ -8,6 +10,21 @@ extension ShardAccess {
 
     /// Whether a request must be admitted before it is forwarded.
     package var isPausedByGateway: Bool { executor.adopted.isPausedByGateway(.write, at: now) }
+
+    /// A key that a client knows to be missing may be created on the target of a move.
+    package func invalidateSlots(openedSince former: SlotMap, in map: SlotMap) {
+        guard executor.core.trackingTotals.keyCount > 0 else { return }
+        for slot in 0..<slotCount where map.migrationTarget(of: slot) != nil && former.migrationTarget(of: slot) == nil
+        {
+            let partition = partitions.partition(ofSlot: slot)
+            executor.core.post(
+                .perform { executor in
+                    executor.withPartitions(.only(partition)) { executor.tracker.invalidate(slot: slot) }
+                },
+                to: executor.index
+            )
+        }
+    }
 
     /// No command may be running.
     package func show(forwarded command: Command, _ arguments: Arguments, of session: Session) {
@@ -22,7 +39,10 @@ extension ShardAccess {
     package func count(forwarded command: Command, reply: Bytes) {
         if !reply.isEmpty, reply.isError {
             executor.count(error: reply, from: .forwarded)
-            guard reply.errorKind?.isRefusal != true else {
+            // The error of a script that has run ends with its place.
+            let hasRun =
+                command.flags.contains(.runsScript) && reply.headLine.text.split(separator: " ").contains("script:")
+            guard hasRun || reply.errorKind?.isRefusal != true else {
                 return executor.meter.countRefusal(of: command.index, from: .forwarded)
             }
             executor.meter.countFailure(of: command.index, from: .forwarded)

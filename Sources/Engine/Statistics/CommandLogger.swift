@@ -49,7 +49,11 @@ public final class CommandLogger {
         amount: Int64,
         keeping length: Int
     ) {
-        guard !command.flags.contains(.skipSlowlog) else { return }
+        let routed =
+            executor.isInScript ? nil : session.router.map { $0.role(of: command, isQueued: executor.isInTransaction) }
+        guard !command.flags.contains(.skipSlowlog), let role = executor.isReplaying ? .copy : routed ?? .whole else {
+            return
+        }
         let entry = CommandLog.Entry(
             number: core.nextNumber(in: kind),
             unixMicroseconds: executor.host.unixMicroseconds,
@@ -57,10 +61,7 @@ public final class CommandLogger {
             arguments: CommandLog.trimmed(arguments, hiding: command.secrets, executor.settings),
             address: session.address,
             clientName: session.name,
-            role: executor.isReplaying
-                ? .copy
-                : executor.isInScript
-                    ? .whole : session.router?.role(of: command, isQueued: executor.isInTransaction) ?? .whole
+            role: role
         )
         incidents.add(entry, to: kind, keeping: length)
     }

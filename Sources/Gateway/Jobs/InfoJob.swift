@@ -3,9 +3,12 @@
 // Clients send INFO when they connect, and monitoring needs it most during a failure. So it does not wait for a shard
 // that is down, but says how many are missing.
 
+internal import ApusCluster
 internal import ApusCommands
+internal import ApusConfiguration
 internal import ApusLink
 internal import ApusProtocol
+internal import ApusTransactions
 
 final class InfoJob: GatewayJob {
     private static let heading = "# Keyspace"

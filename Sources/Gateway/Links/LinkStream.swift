@@ -25,7 +25,7 @@ final class LinkStream: StreamEnd {
     /// Whether it is the client's lasting stream for commands on this node. Only that one tracks keys.
     var isOrdinary = false
     var isFeed = false
-    /// The young keys of the present `ReadRound`.
+    /// The least `KeyAge` of each slot in the present `ReadRound`.
     var ages: [Int: UInt32] = [:]
     /// The bytes that were removed from the start of `received`.
     private(set) var discardedCount = 0

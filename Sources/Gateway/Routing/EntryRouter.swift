@@ -56,6 +56,10 @@ final class EntryRouter: SessionRouter {
         refusal.willPass && command.routing.needsOwner
     }
 
+    func role(of command: Command, isQueued: Bool) -> CommandLog.Role? {
+        command.usesCommandLog && client?.gateway.showsCluster == true ? nil : .whole
+    }
+
     func scriptNeedsOtherShards() { isUndone = true }
     func takeUndone() -> Bool { exchange(&isUndone, with: false) }
 

@@ -32,6 +32,7 @@ final class RemoteRouter: SessionRouter {
 
     var servesAnotherNode: Bool { true }
     var isAsking: Bool { options.isAsking }
+    var wantsShare: Bool { options.wantsShare }
 
     func place(_ command: Command, _ arguments: Arguments) -> CommandPlacement {
         guard let map = shard.slotMap, needsOwner(command) else { return .here }
@@ -77,7 +78,8 @@ final class RemoteRouter: SessionRouter {
         remote?.send(.age, KeyAge(slot: slot, microseconds: ageMicroseconds).encoded)
     }
 
-    func role(of command: Command, isQueued: Bool) -> CommandLog.Role {
+    func role(of command: Command, isQueued: Bool) -> CommandLog.Role? {
+        if wantsShare, command.usesCommandLog { return remote?.isOfLocalNode == true ? .whole : nil }
         let hasRunAtEntry =
             [.local, .subscription, .information].contains(command.routing) && !isQueued && options.expectedSlots == nil
         return hasRunAtEntry || options.wantsShare ? .copy : options.commandNumber.map(CommandLog.Role.part) ?? .whole
@@ -102,7 +104,7 @@ final class RemoteRouter: SessionRouter {
         let needed = command.leastMovedCount(arguments)
         return command.allKeyPositions(in: arguments).contains {
             shard.withEntry(KeyName(arguments[$0].array, in: session.database)) { entry, keyspace in
-                entry.type != .list || ListValue(entry, in: keyspace).count >= needed
+                entry.type != .list || ListValue(entry: entry, keyspace: keyspace).count >= needed
             } == true
         }
     }
@@ -152,6 +154,11 @@ final class RemoteRouter: SessionRouter {
 }
 
 extension Command {
+    /// Such a command must not find itself in the log. So its share on the entry node is logged in its place.
+    var usesCommandLog: Bool {
+        (name.hasPrefix("slowlog|") || name.hasPrefix("commandlog|")) && !name.hasSuffix("|help")
+    }
+
     /// The elements that a list needs so that the command takes any.
     fileprivate func leastMovedCount(_ arguments: Arguments) -> Int64 {
         guard traits.contains(.movesElements), arguments.count >= 8, arguments[arguments.count - 3].isWord("EXACTLY")

@@ -80,7 +80,7 @@ final class CrossShardJob: GatewayJob {
 
     /// Consumers repeat such commands while their queues are empty. Run as a script, they then write no log.
     private static func onlyPop(_ commands: [Command]) -> Bool {
-        commands.allSatisfy { $0.canBeUndone && $0.keys.first?.flags.isSuperset(of: [.access, .delete]) == true }
+        commands.allSatisfy { $0.canBeUndone && $0.keys.first?.access.isSuperset(of: [.access, .delete]) == true }
     }
 
     deinit { table.drivenCount.subtract(1, ordering: .relaxed) }

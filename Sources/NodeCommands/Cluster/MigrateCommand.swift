@@ -5,12 +5,15 @@
 // arrival the target has confirmed, and the waiting commands continue. If a reply is lost, both servers may have the
 // key. With COPY, no other command waits and no key is removed.
 
+internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusServer
+internal import ApusStorage
+internal import ApusSystem
 
 enum MigrateCommand {
     static let all = [migrate]

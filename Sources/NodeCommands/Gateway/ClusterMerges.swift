@@ -10,9 +10,10 @@ enum ClusterMerges {
 
     /// Returns nil for a command that is none of them.
     static func variant(of original: Command) -> Command? {
-        guard let merge = merge(for: original.name) else { return nil }
+        let merge = merge(for: original.name)
+        guard merge != nil || original.name == "client|list" else { return nil }
         return Command(variantOf: original) { call throws(CommandError) in
-            if call.seesCluster { call.askMembers(merge) } else { try original.runBody(call) }
+            if call.seesCluster { call.askMembers(merge ?? clients(for: call)) } else { try original.runBody(call) }
         }
     }
 
@@ -21,7 +22,6 @@ enum ClusterMerges {
         case "client|pause", "client|unpause", "config|resetstat", "slowlog|reset", "commandlog|reset", "hotkeys|start",
             "hotkeys|stop", "hotkeys|reset", "memory|purge", "acl|load", "acl|save":
             change
-        case "client|list": clients
         case "client|unblock":
             { if $0.all.sum == 0, let error = $0.incompleteness { $1.error(error) } else { $1.integer($0.all.sum) } }
         case "lastsave": { $1.integer($0.ofPrimaries.map(\.number).min() ?? 0) }
@@ -37,12 +37,20 @@ enum ClusterMerges {
     }
 
     /// The ids of each node follow each other, so all gateways give the same order.
-    private static func clients(_ shares: Shares, _ reply: ReplyBuffer) {
-        func firstID(_ text: [UInt8]) -> Int {
+    private static func clients(for call: Call) -> Merge {
+        @Sendable func firstID(_ text: ArraySlice<UInt8>) -> Int {
             Int(Array(text.dropFirst("id=".count).prefix { $0 != UInt8(ascii: " ") }).text) ?? 0
         }
-        let texts = shares.all.compactMap(\.bytes).sorted { firstID($0) < firstID($1) }
-        Array(texts.joined()).withBytes { reply.verbatim($0, format: Array("txt".utf8)) }
+        // The caller appears as it is now, and not as it waits for the shares.
+        let (id, own) = (call.session.id, Array(call.session.summary(now: call.executor.now).utf8))
+        return { shares, reply in
+            let lines = shares.all.compactMap(\.bytes).sorted { firstID($0[...]) < firstID($1[...]) }.flatMap {
+                $0.split(separator: UInt8(ascii: "\n"))
+            }
+            lines.flatMap { (firstID($0) == id ? own[...] : $0) + [UInt8(ascii: "\n")] }.withBytes {
+                reply.verbatim($0, format: Array("txt".utf8))
+            }
+        }
     }
 
     private static func histograms(_ shares: Shares, _ reply: ReplyBuffer) {

@@ -79,7 +79,14 @@ enum GatewayCommands {
                 Directive.named(call.arguments[$0].text.lowercased())
             }
             let isAlone = call.executor.slotMap?.members.count ?? 1 == 1
-            if !isAlone, let name = directives.lazy.compactMap({ $0?.name }).first(where: secretNames.contains) {
+            let changed = zip(directives, stride(from: 3, to: call.arguments.count, by: 2)).compactMap {
+                directive,
+                position in
+                directive.flatMap {
+                    call.configuration.value(of: $0.name) == call.arguments[position].array ? nil : $0.name
+                }
+            }
+            if !isAlone, let name = changed.first(where: secretNames.contains) {
                 let words = name == "requirepass" ? "requirepass NEW masterauth NEW" : "\(name) NEW"
                 return call.reply.error(
                     "ERR \(name) must be the same on all nodes, and a secret does not cross the bus. Set it with `apus cluster call CONFIG SET \(words)`"

@@ -3,6 +3,7 @@
 // It serves no clients and reads no keys, so a slow command does not delay heartbeats. But heartbeats stop if a worker
 // is stuck for seconds (`Watchdog`).
 
+internal import ApusArchiver
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusCoordination

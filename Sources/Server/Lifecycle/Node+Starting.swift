@@ -1,5 +1,6 @@
 // Starts a node: checks its configuration, opens its sockets, starts its threads, and loads its files.
 
+internal import ApusArchiver
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusCoordination

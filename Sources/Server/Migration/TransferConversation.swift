@@ -4,6 +4,7 @@
 // refuses AUTH, keys may still arrive, and exist on both servers.
 
 internal import ApusProtocol
+internal import ApusSystem
 
 struct TransferConversation {
     /// The target has sent a line that was not asked for, or is neither a status nor an error.

@@ -1,7 +1,7 @@
 // Gives the archiver the facts of its node.
 
 package import ApusArchive
-package import ApusArchiver
+internal import ApusArchiver
 internal import ApusCluster
 internal import ApusCoordination
 internal import ApusEngine

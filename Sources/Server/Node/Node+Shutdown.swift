@@ -1,6 +1,7 @@
 // Shuts the node down. Before that, replicas get the last changes, a replica takes over this node's slots if that is wanted,
 // and the data are saved. The hand-over comes before the save, so that clients do not wait for the disk.
 
+internal import ApusArchiver
 internal import ApusCluster
 package import ApusConfiguration
 package import ApusEngine

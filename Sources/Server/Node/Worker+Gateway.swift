@@ -8,6 +8,7 @@ package import ApusGateway
 internal import ApusKeyspace
 internal import ApusLink
 package import ApusProtocol
+internal import ApusStorage
 package import ApusSystem
 internal import ApusTransactions
 internal import Synchronization
@@ -129,7 +130,8 @@ extension Worker: GatewayHost {
         var profile = ClientProfile(peer: client.peer, local: client.local)
         profile.name = client.name
         profile.clientID = client.callerID
-        profile.usesTLS = client.view.usesTLS
+        // The gateway may have TLS although the ordinary port has not, or the other way round.
+        profile.usesTLS = configuration.port == 0 || client.view.usesTLS && configuration.tls.port != 0
         profile.database = client.database
         profile.version = client.version
         profile.isNoTouch = client.isNoTouch

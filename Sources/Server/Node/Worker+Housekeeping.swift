@@ -2,6 +2,7 @@
 // The first worker also starts saves and does the periodic work of replication. In idle turns a worker continues with
 // unfinished work. Maintenance locks one partition at a time, for a short slice of work.
 
+internal import ApusArchiver
 internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine

@@ -7,6 +7,7 @@ internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization
 

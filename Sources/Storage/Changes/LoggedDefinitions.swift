@@ -4,8 +4,9 @@
 internal import ApusCommands
 package import ApusCoordination
 package import ApusEngine
+internal import ApusKeyspace
 internal import ApusPersistence
-package import ApusProtocol
+internal import ApusProtocol
 internal import Synchronization
 
 /// Thread: any.
