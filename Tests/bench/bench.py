@@ -12,6 +12,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 
 import charts
+from archiving import archiving
 from autopilot import autopilot
 from commands import commands
 from comparison import PEERS, SERVERS, Report
@@ -67,6 +68,7 @@ PARTS = {
     "expiry": lambda *setting: Space(*setting).expiry(),
     "growth": growth,
     "persistence": lambda *setting: Durability(*setting).persistence(),
+    "archive": archiving,
     "tls": lambda *setting: Encryption(*setting).tls(),
     "secret": secret,
     "replication": lambda *setting: Replication(*setting).replication(),
