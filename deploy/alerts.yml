@@ -139,6 +139,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} could not move slots. CLUSTER GETSLOTMIGRATIONS gives the reason."
+      - alert: ApusArchiveFailing
+        expr: apus_archive_status{job="apus"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot upload to its archive. INFO archive gives the reason."
+      - alert: ApusArchiveGap
+        expr: increase(apus_archive_gaps_total{job="apus"}[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} has a gap. apus archive list shows the times that remain."
       - alert: ApusGatewayTimeouts
         expr: increase(apus_gateway_timeouts_total{job="apus"}[5m]) > 0
         labels: {severity: critical}

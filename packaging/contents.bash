@@ -55,7 +55,7 @@ add_licences() {
         [ -d ".build/checkouts/$package" ] || swift package resolve
         install -m 644 ".build/checkouts/$package/LICENSE.txt" "$folder/$package.txt"
     done
-    mapfile -t archives < <(grep -oP '":\Klib[^"]*\.a(?=")' Package.swift | sort -u)
+    mapfile -t archives < <(grep -oP '":\Klib[^"]*\.a(?=")' Package.swift Sources/*/module.modulemap --no-filename | sort -u)
     for file in "${archives[@]/#//usr/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)/}" "$@"; do
         owner=$(owner_of "$file")
         {

@@ -231,6 +231,26 @@ tests:
         eval_time: 3m
         exp_samples: [{labels: '{job="apus", instance="bad", direction="export", state="failed", severity="warning"}', value: 1}]
 
+  - name: ApusArchiveFailing
+    interval: 1m
+    input_series:
+      - {series: 'apus_archive_status{job="apus", instance="bad"}', values: 0x3}
+      - {series: 'apus_archive_status{job="apus", instance="good"}', values: 1 1 1 0}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusArchiveFailing", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusArchiveGap
+    interval: 1m
+    input_series:
+      - {series: 'apus_archive_gaps_total{job="apus", instance="bad"}', values: 0 0 1 1}
+      - {series: 'apus_archive_gaps_total{job="apus", instance="good"}', values: 2x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusArchiveGap", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
   - name: ApusGatewayTimeouts
     interval: 1m
     input_series:

@@ -216,3 +216,14 @@ def test_a_backup_is_checked_offline(start, archive):
     for name in ("shard-1.rdb", "users.acl"):
         (folder / name).write_bytes((folder / name).read_bytes()[:-1])
         assert name in apus("check", "backup", folder, code=1).stderr
+
+
+def test_an_archive_of_format_1_opens(start, tmp_path):
+    """It is that of an encrypted cluster, with a failover, a move and transactions across shards."""
+    fixture, target = stored.FIXTURES / "archive-1", start("apus")
+    archive = Archive(tmp_path, f"file://{fixture}/objects", encryption_key_file=fixture / "key")
+    archive.run("verify")
+
+    for to, contents in json.loads((fixture / "contents.json").read_text()).items():
+        assert stored.contents(archive.restore(target, to)) == contents
+    assert len(target.call("FT._LIST")) == 1 and b"shop" in target.call("ACL", "USERS")

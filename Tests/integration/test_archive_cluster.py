@@ -76,7 +76,7 @@ def test_a_flush_is_undone_with_the_indexes(start, archive):
     assert 0 <= tool.status(cluster.nodes[0])["archive"]["ageSeconds"] < 10
 
 
-@pytest.mark.timed
+@pytest.mark.alone
 def test_the_loss_of_all_nodes_costs_the_interval_and_two_seconds(start, archive):
     cluster = form(start, archive, 3, "--archive-interval", 1)
     wire = cluster.connect(cluster.nodes[0])

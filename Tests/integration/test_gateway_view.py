@@ -232,3 +232,64 @@ def test_invalidations_reach_a_client_of_another_gateway(cluster):
     assert target.read() == [b"message", b"__redis__:invalidate", [b"{a}"]]
     cluster.replica(0).kill()
     assert not target.read()[2]
+
+
+def test_the_slow_log_has_its_own_commands_only_afterwards(cluster):
+    wire = cluster.connect(cluster.nodes[0])
+    wire.call("CLIENT", "SETNAME", "reader")
+    cluster.configure("slowlog-log-slower-than", 0)
+    wire.call("SLOWLOG", "RESET")
+
+    assert [entry[3] for entry in wire.call("SLOWLOG", "GET", -1) if entry[5] == b"reader"] == [[b"SLOWLOG", b"RESET"]]
+
+
+def test_a_repeated_read_counts_one_miss(cluster):
+    wire, writer = cluster.connect(cluster.nodes[0]), cluster.connect(cluster.nodes[2])
+    with Repeater(lambda _: writer.pipeline([("INCR", "{a}hot")] * 500)):
+        before = int(complete_info(wire, "stats")["keyspace_misses"])
+        for _ in range(20):
+            wire.pipeline([("MGET", "{a}hot", "{c}missing")] * 10)
+
+    assert int(complete_info(wire, "stats")["keyspace_misses"]) - before == 200
+
+
+def test_a_kill_names_the_node_that_it_has_missed(cluster):
+    wire, victim = cluster.connect(cluster.nodes[0]), cluster.connect(cluster.nodes[4]).call("CLIENT", "ID")
+    complete_info(wire)
+    cluster.nodes[4].pause()
+
+    assert "does not answer" in wire.call("CLIENT", "KILL", "ID", victim)
+
+
+@pytest.mark.parametrize("case", ["own change", "open slot"])
+def test_a_cached_key_is_invalidated(cluster, case):
+    wire = cluster.connect(cluster.nodes[0], version=3)
+    wire.call("CLIENT", "TRACKING", "ON", "NOLOOP")
+    if case == "own change":
+        wire.pipeline(multi("INCR {a}", "INCR {c}", "LCS {a} {c}"))
+    else:
+        wire.call("GET", "{c}")
+        cluster.open_slot("{c}", 2)
+    cluster.nodes[1].gateway.call("SET", "{c}", 7)
+
+    assert wire.read()[0] == b"invalidate"
+    if case == "open slot":
+        cluster.close_slot("{c}", 2)
+
+
+def test_pops_that_find_too_little_write_no_log(cluster):
+    def offset():
+        return sum(int(fields(node.call("INFO", "replication"))["master_repl_offset"]) for node in cluster.primaries)
+
+    wire = cluster.connect(cluster.nodes[0])
+    wire.call("RPUSH", "{a}one", 1)
+    before = offset()
+    for _ in range(10):
+        wire.pipeline(
+            [
+                *multi("LPOP {a}", "RPOPLPUSH {c} {b}"),
+                ("BLMOVEM", "{a}one", "{c}", "LEFT", "LEFT", 0.02, "EXACTLY", 2, "BULK"),
+            ]
+        )
+
+    assert offset() - before < 300

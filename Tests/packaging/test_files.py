@@ -80,7 +80,7 @@ def complete(shell, tree, line):
     [
         ("apus ser", {"server"}),
         ("apus cluster re", {"remove", "rebalance", "restore"}),
-        ("apus check ", {"aof", "rdb"}),
+        ("apus check ", {"aof", "rdb", "backup"}),
         ("apus check aof --fi", {"--fix"}),
         ("apus server --port 7000 --cluster-enab", {"--cluster-enabled"}),
     ],

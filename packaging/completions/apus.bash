@@ -4,10 +4,11 @@
 _apus() {
     local current=${COMP_WORDS[COMP_CWORD]} words=
     case "${COMP_WORDS[*]:1:COMP_CWORD-1} " in
-        ' ') words='server cluster check --help --version' ;;
+        ' ') words='server cluster archive check --help --version' ;;
         'cluster ') words='status top check create add remove rebalance move failover call backup restore import' ;;
-        'check ') words='aof rdb' ;;
-        'check aof ') [[ $current != -* ]] || words='--fix --truncate-to-timestamp' ;;
+        'archive ') words='list find verify extract' ;;
+        'check ') words='aof rdb backup' ;;
+        'check aof ') [[ $current != -* ]] || words='--fix --accept-edits --truncate-to-timestamp' ;;
         'server '*) [[ $current != -* ]] || words='@DIRECTIVES@' ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")
