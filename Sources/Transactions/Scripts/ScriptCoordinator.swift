@@ -107,7 +107,7 @@ package final class ScriptCoordinator {
     /// Writes the replies, and lets the node learn of the scripts.
     private func conclude(_ attempt: ScriptAttempt, _ output: ReplyBuffer) {
         let (shard, topology, commands) = (setting.shard, attempt.channel.topology, setting.request.commands)
-        let microseconds = (shard.unixMicroseconds - attempt.channel.time) / Int64(commands.count)
+        let microseconds = (shard.unixMicroseconds - attempt.channel.time) / Int64(max(commands.count, 1))
         let slots = setting.request.declaredKeys.map(\.slot)
         let (couldStay, first) = (topology.areOnOneShard(slots), topology.owner(of: slots.first ?? topology.homeSlot))
         let hasStayed = attempt.soleShards?.allSatisfy { $0 == first } == true
