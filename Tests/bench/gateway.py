@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any
 
 import load
-from gateways import fields
 from comparison import KEYS, Report, cpu_nanoseconds
+from gateways import fields
 from nodes import ROOT, ClusterNode, Node, free_port, join, require
 from wire import Wire, wait_for
 

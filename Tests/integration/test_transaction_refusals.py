@@ -128,6 +128,8 @@ def test_forgetting_a_dead_home_frees_the_keys(start, workers):
     home, participant, entry = cluster.primaries
     identifier = home.id
     with cluster.connections, cluster.undecided(cluster.connect(entry)):
+        # Until then, the entry node can still abort the script by itself.
+        wait_for_value(["reserved"], lambda: states(participant))
         home.kill()
         wait_for(lambda: "stuck-transaction" in participant.info()["cluster_findings"])
 

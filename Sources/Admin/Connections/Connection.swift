@@ -129,7 +129,8 @@ package final class Connection: @unchecked Sendable {
         let replies = try pipeline([["CLUSTER", "MYID"], ["CLUSTER", "TRANSACTIONS"]])
         guard replies[0].error != nil, replies[0].errorKind ?? .noPermission == .noPermission,
             replies[1].error != replies[0].error,
-            case let info = InfoFields(try attempt("INFO", "server")), info["apus_version"] != "",
+            case let info = InfoFields(try attempt("INFO", "server", "gateway")),
+            !["", "0"].contains(info["gateway_clients"]),
             info["redis_mode"] != "cluster"
         else { return nil }
         let request: Request = ["CLUSTER", "RELAY", "MYSELF", "CLUSTER", "NODES"]
