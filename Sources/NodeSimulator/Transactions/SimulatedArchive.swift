@@ -2,6 +2,8 @@
 //
 // The bus does not keep the clocks together here, so only the links of the gateways and the moves of slots order them.
 
+internal import ApusCluster
+internal import ApusSimulator
 internal import ApusSystem
 internal import ApusTransactions
 
