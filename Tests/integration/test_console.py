@@ -119,6 +119,22 @@ def test_the_map_shows_a_failover(start, browser):
     browser.wait_for(".findings li", name(primary))
 
 
+def test_the_overview_shows_the_age_of_the_archive(start, browser, pair, tmp_path):
+    open_map(browser, pair)
+    assert "Archive" not in browser.texts(".tile span")
+
+    disk = tmp_path / "disk"
+    disk.touch()  # No archive can begin below a file.
+    node = start_with_web(start, "--archive-url", f"file://{disk}/archive", "--archive-interval", "200ms", cluster=True)
+    join([node])
+    open_map(browser, [node])
+    browser.wait_for(".tile.warn", "Archive?")
+    disk.unlink()
+    browser.wait_for(".tile:not(.warn)", "Archive0 s ago")
+    disk.rename(tmp_path / "unmounted")
+    browser.wait_for(".tile.warn", " s ago")
+
+
 def test_the_map_shows_a_migration(start, browser):
     source, target = nodes = cluster(start, 2)
     open_map(browser, nodes)

@@ -2,7 +2,7 @@
 
 import { nodeActions } from "../actions.js";
 import { html } from "../base/dom.js";
-import { bytes, compact, count, counted, shortened, time } from "../base/format.js";
+import { bytes, compact, count, counted, duration, shortened, time } from "../base/format.js";
 import { tones } from "../base/journal.js";
 import { badge, empty, prose, table, tile } from "../base/widgets.js";
 
@@ -13,7 +13,7 @@ const handshakeKinds = ["meet", "ping", "pong"];
 
 /** @param {Cluster} cluster */
 export function tiles(cluster) {
-  const { nodes, shards, keys, findings } = cluster;
+  const { nodes, shards, keys, findings, archive } = cluster;
   const sum = (/** @type {"memoryBytes" | "commandsPerSecond" | "clients"} */ name) =>
     nodes.reduce((total, node) => total + node[name], 0);
   const healthyCount = nodes.filter((node) => node.tone === "good").length;
@@ -33,7 +33,18 @@ export function tiles(cluster) {
       : tile("Keys", known, "on primaries"),
     tile("Memory", bytes(sum("memoryBytes")), "on all nodes"),
     tile("Commands", `${compact(Math.round(sum("commandsPerSecond")))}/s`, counted(sum("clients"), "client")),
+    archive && archiveTile(archive, findings),
   ];
+}
+
+/**
+ * @param {import("../base/model.js").Archive} archive
+ * @param {import("../base/model.js").Finding[]} findings
+ */
+function archiveTile({ ageSeconds }, findings) {
+  if (ageSeconds === undefined) return tile("Archive", "?", "age unknown", "warn");
+  const isFailing = findings.some(({ kind }) => kind === "failing-archive");
+  return tile("Archive", `${duration(ageSeconds)} ago`, "newest restorable time", isFailing ? "warn" : "");
 }
 
 /**
