@@ -76,9 +76,8 @@ extension Archiver {
     private func didBegin(_ timeline: TimelineID, _ origin: TimelineOrigin) {
         state.withLock { state in
             state.progress.begin(timeline, origin)
-            let isPromoted =
-                exchange(&state.wasReplica, with: false) && origin.parent != 0 && !storage.core.isClusterEnabled
-            state.unconfirmedPromotion = isPromoted ? origin : nil
+            state.ownTimelines.insert(timeline)
+            state.unconfirmedStart = storage.core.isClusterEnabled ? nil : origin.time
         }
     }
 
@@ -102,14 +101,23 @@ extension Archiver {
         return hasWork || !storage.core.conditions.current.isReplica ? (settings, marker?.owner ?? owner, nil) : nil
     }
 
-    var unconfirmedPromotion: TimelineOrigin? { state.withLock { $0.unconfirmedPromotion } }
+    /// A replica only uploads the rest of its past, which needs no confirmation.
+    var unconfirmedStart: (time: Int64, ownTimelines: Set<TimelineID>)? {
+        guard !storage.core.conditions.current.isReplica else { return nil }
+        return state.withLock { state in state.unconfirmedStart.map { ($0, state.ownTimelines) } }
+    }
 
-    func confirmPromotion() { state.withLock { $0.unconfirmedPromotion = nil } }
+    func confirmStart() { state.withLock { $0.unconfirmedStart = nil } }
 
-    func didEnter(_ archive: Archive, isNew: Bool, hasConsent: Bool) {
+    func didEnter(_ archive: Archive, at place: String, isNew: Bool, hasConsent: Bool) {
         state.withLock { state in
-            if hasConsent { state.unconfirmedPromotion = nil }
-            guard let former = exchange(&state.archive, with: archive), former.id != archive.id else { return }
+            if hasConsent { state.unconfirmedStart = nil }
+            // A copy of an archive has the same id, but may lack the last uploads.
+            let hasMoved = exchange(&state.place, with: place) != place
+            guard let former = exchange(&state.archive, with: archive), former.id != archive.id || hasMoved else {
+                return
+            }
+            state.audits.timeline = 0
             state.progress.forgetUploads()
             state.bases.noteGap(at: clock.time())
         }
@@ -144,22 +152,31 @@ extension Archiver {
             isPrimary(storage.core.conditions.current)
         else { return }
         let prunes = present.claim.owned.contains(0)
-        let period = min(AuditSchedule.period(present.settings), present.progress.auditFailure == nil ? .max : 30_000)
+        // A slot that its target no longer imports has no complete state.
+        let isWatchful = present.progress.auditFailure != nil || !present.claim.migrating.isEmpty
+        let period = min(AuditSchedule.period(present.settings), isWatchful ? 30_000 : .max)
         guard
             present.audits.timeline != timeline
-                || (prunes || present.progress.auditFailure != nil) && now - present.audits.lastTime >= period
+                || now - present.audits.lastTime >= period
         else { return }
         var failure: String?
         do {
             var faults: [ArchiveError] = []
             let catalog = try archive.catalog(isSummary: true, faults: &faults)
             reportGaps(in: catalog, since: origin, present)
+            if let end = catalog.windows.last?.upperBound,
+                catalog.lastTime - end > 2 * present.settings.intervalMilliseconds + 20_000
+            {
+                failure =
+                    "The last \((catalog.lastTime - end) / 1000) seconds cannot be restored. A shard does not upload, or a slot is left open."
+            }
             if prunes, present.settings.retentionMilliseconds > 0 {
                 try prune(archive, catalog, retention: present.settings.retentionMilliseconds)
             }
         } catch {
             failure = "The archive cannot be listed and pruned: \(error)"
         }
+        if let failure, present.progress.auditFailure == nil { storage.log.warning(failure) }
         state.withLock { ($0.audits.timeline, $0.audits.lastTime, $0.progress.auditFailure) = (timeline, now, failure) }
     }
 

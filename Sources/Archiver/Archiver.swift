@@ -42,11 +42,14 @@ package final class Archiver: Sendable {
         var bases = BaseSchedule()
         var audits = AuditSchedule()
         var archive: Archive?
+        /// Its endpoint and its URL.
+        var place = ""
         var definitionsVersion: Int?
         /// Those that are not in the spool yet.
         var definitions: [ObjectName: Definitions] = [:]
-        var unconfirmedPromotion: TimelineOrigin?
-        var wasReplica = false
+        /// Outside a cluster: when this node has begun its timeline, until it knows that no other one writes.
+        var unconfirmedStart: Int64?
+        var ownTimelines: Set<TimelineID> = []
         var isUploadUrgent = false
     }
 
@@ -104,6 +107,7 @@ package final class Archiver: Sendable {
             log.setMarker(marker)
             state.withLock { state in
                 marker.adopt(state.claim)
+                if let own = position.own { state.ownTimelines.insert(own.timeline) }
                 (state.marker, state.progress.baseFailure) = (marker, nil)
             }
             tendSoon()
@@ -153,9 +157,12 @@ package final class Archiver: Sendable {
     package func adopt(_ map: SlotMap, epoch: UInt64) {
         let hasOlderGateway = map.gatewayObstacle == nil && map.members.contains { $0.lacks(.clusterView) }
         let claim = hasOlderGateway ? Claim() : Claim(map, epoch: epoch)
+        let lacksSlots = map.health == .ok && (0..<slotCount).contains { map.owner(of: $0) == nil }
         let isNews = state.withLock { state in
             state.obstacle =
-                hasOlderGateway ? "A member has a version before 1.2, which does not pass on the logical clock." : nil
+                hasOlderGateway
+                ? "A member has a version before 1.2, which does not pass on the logical clock."
+                : lacksSlots ? "No time can be restored while a slot has no owner." : nil
             state.marker?.adopt(claim)
             return exchange(&state.claim, with: claim) != claim && state.marker != nil
         }
@@ -183,7 +190,6 @@ package final class Archiver: Sendable {
     private func tend(_ executor: Executor) {
         guard let (marker, claim) = state.withLock({ state in state.marker.map { ($0, state.claim) } }) else { return }
         let conditions = storage.core.conditions.current
-        if conditions.isReplica { state.withLock { $0.wasReplica = true } }
         guard isPrimary(conditions) else { return }
         if !log.backlog.isKept { executor.withPartitions(storage.core.partitions.all) { log.keep(executor) } }
         // A failover waits for a fixed offset. A node that may have been replaced must not begin a history of its own.
@@ -268,7 +274,9 @@ package final class Archiver: Sendable {
             guard state.marker != nil || state.progress.baseFailure != nil else { return nil }
             let hasShard = !storage.core.conditions.current.isReplica && !state.claim.isEmpty
             var status = state.progress.status(at: clock.time(), hasShard: hasShard, state.settings)
-            if let obstacle = state.obstacle { (status.isFailing, status.failure) = (true, obstacle) }
+            if let obstacle = state.obstacle {
+                (status.isFailing, status.failure, status.ageMilliseconds) = (true, obstacle, nil)
+            }
             status.spoolByteCount = state.spool?.logByteCount ?? 0
             return status
         }

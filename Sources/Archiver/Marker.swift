@@ -149,6 +149,16 @@ final class Marker: ChangeMarker {
         }
     }
 
+    func didBranch(at offset: Int64) {
+        state.withLock { state in
+            guard var last = state.stretches.popLast() else { return }
+            last.offsets = last.offsets.lowerBound..<max(last.offsets.lowerBound, offset)
+            state.stretches += [
+                last, Stretch(offsets: offset..<offset, blocks: last.blocks.suffix(1), continues: false),
+            ]
+        }
+    }
+
     /// A new replica needs a note, and cannot upload for its primary what came before it.
     func didBeginSnapshot() {
         state.withLock { state in

@@ -82,6 +82,8 @@ final class Spool: Sendable {
     }
 
     func requireRoom() throws(SystemError) {
+        // An operator may have removed the folder to free the disk.
+        if !Files.isFolder(folder) { try Files.makeFolders(folder) }
         guard Files.freeByteCount(in: folder) ?? .max > Self.spareByteCount else {
             throw SystemError("write to \(folder)", code: ENOSPC)
         }

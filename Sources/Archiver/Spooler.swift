@@ -189,7 +189,8 @@ struct Spooler {
     private mutating func save(syncing: Bool) {
         if let segment {
             position.time = max(position.time, segment.time)
-            position.own = segment.isOwn && loss == nil ? (segment.timeline, segment.offsets.upperBound) : nil
+            // During a loss, the log ends beyond anything that the archive will get.
+            position.own = segment.isOwn ? (segment.timeline, segment.offsets.upperBound + (loss == nil ? 0 : 1)) : nil
         }
         // A file with an older position would hide a gap.
         do { try position.save(in: spool, syncing: syncing) } catch { Files.remove(spool.path(SpoolPosition.file)) }

@@ -63,7 +63,9 @@ struct UploadProgress {
     func status(at now: Int64, hasShard: Bool, _ settings: ArchiveSettings) -> ArchiveStatus {
         var status = figures
         let patience = 2 * settings.intervalMilliseconds
-        status.ageMilliseconds = hasShard ? restorableTime.map { max(0, now - $0) } : nil
+        // A node that has not reached the store since its start knows only the least age.
+        let time = restorableTime ?? (uploadFailure == nil ? nil : timeline?.origin.time)
+        status.ageMilliseconds = hasShard ? time.map { max(0, now - $0) } : nil
         let lag = hasShard ? now - (run?.time ?? timeline?.origin.time ?? now) : 0
         let lasting =
             baseFailure ?? auditFailure
@@ -76,7 +78,7 @@ struct UploadProgress {
     }
 }
 
-/// Decides when a primary lists the archive: after its timeline has begun, and for the retention.
+/// Decides when a primary lists the archive: after its timeline has begun, and then regularly.
 struct AuditSchedule {
     /// The timeline whose beginning was checked.
     var timeline: TimelineID = 0

@@ -23,8 +23,9 @@ struct Uploader {
     /// Returns whether it can do more at once.
     mutating func step() -> Bool {
         do {
-            guard let archive = try connect(), try isSoleWriter(archive) else { return false }
-            let names = spool.next
+            guard let archive = try connect(), case let names = spool.next, try isSoleWriter(archive) else {
+                return false
+            }
             for name in names { try upload(name, to: archive) }
             archiver.noteUpload(failure: nil)
             return !names.isEmpty
@@ -51,33 +52,36 @@ struct Uploader {
             )
         else {
             guard identity.mayCreate(at: settings.url) else {
-                throw identity.refusal("The archive at \(settings.url) is gone.")
+                throw ArchiveError(
+                    "The archive at \(settings.url) is gone. Is its disk mounted? To begin a new, empty one, create the file \(identity.consentPath)."
+                )
             }
             return nil
         }
         let hasConsent = identity.hasConsent
         let isNew = try identity.enter(archive, at: settings.url, owner: owner, node: node, renews: renews)
         if renews { renewalTime = Clock.steadyMilliseconds() + Self.renewalMilliseconds }
-        archiver.didEnter(archive, isNew: isNew, hasConsent: hasConsent)
+        archiver.didEnter(archive, at: settings.endpoint + settings.url, isNew: isNew, hasConsent: hasConsent)
         connection = (archive, settings, owner)
         return archive
     }
 
-    /// Outside a cluster, REPLICAOF NO ONE makes a successor or a clone. Only the primary of a clone goes on uploading.
+    /// Outside a cluster, no vote says whether a new primary is a successor, a clone, or one that was replaced. So it
+    /// writes only when all others have stopped.
     private mutating func isSoleWriter(_ archive: Archive) throws -> Bool {
-        guard let promotion = archiver.unconfirmedPromotion, let settings = connection?.settings else { return true }
-        let (now, silence) = (archiver.clock.time(), settings.intervalMilliseconds + 1500)
-        guard now - promotion.time > silence else { return false }
-        var lastTime = promotion.time
+        guard let (start, own) = archiver.unconfirmedStart, let settings = connection?.settings else { return true }
+        let now = archiver.clock.time()
+        var lastTime: Int64 = 0
         try archive.store.list("log") { text in
-            if let name = ObjectName(text), name.timeline == promotion.parent { lastTime = max(lastTime, name.time) }
+            if let name = ObjectName(text), !own.contains(name.timeline) { lastTime = max(lastTime, name.time) }
             return true
         }
-        guard now - lastTime > silence else {
-            if lastTime - promotion.time > Self.renewalMilliseconds { try identity.markAsCopy() }
-            throw identity.refusal("The former primary of this node still writes into the archive.")
+        guard now - lastTime > settings.intervalMilliseconds + 1500 else {
+            guard lastTime - start > Catalog.handOverMilliseconds else { return false }
+            if lastTime - start > Self.renewalMilliseconds { try identity.markAsCopy() }
+            throw identity.refusal("Another primary still writes into the archive.")
         }
-        archiver.confirmPromotion()
+        archiver.confirmStart()
         return true
     }
 

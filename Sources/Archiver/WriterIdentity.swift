@@ -12,8 +12,6 @@ internal import ApusSystem
 /// Thread: the uploader's.
 struct WriterIdentity {
     private static let file = "identity"
-    /// With this file, an operator says that the node may write.
-    private static let consentFile = "adopt"
 
     private let spool: Spool
     private var values: [String: String]
@@ -23,14 +21,16 @@ struct WriterIdentity {
         values = Dictionary(spool.lines(of: Self.file).filter { $0.count == 2 }.map { ($0[0], $0[1]) }) { $1 }
     }
 
-    var hasConsent: Bool { Files.modificationTime(spool.path(Self.consentFile)) != nil }
+    /// With this file, an operator says that the node may write.
+    var consentPath: String { spool.path("adopt") }
+    var hasConsent: Bool { Files.modificationTime(consentPath) != nil }
 
     /// Whether a missing archive may be created. If this node has used it before, its disk may just not be mounted.
     func mayCreate(at url: String) -> Bool { values["url"] != Self.digest(url) || hasConsent }
 
     func refusal(_ reason: String) -> ArchiveError {
         ArchiveError(
-            "\(reason) Give this node an archive-url of its own. If it is the rightful writer, create the file \(spool.path(Self.consentFile))."
+            "\(reason) Give this node an archive-url of its own. If it is the rightful writer, create the file \(consentPath)."
         )
     }
 
@@ -42,12 +42,12 @@ struct WriterIdentity {
     /// - Returns: whether the node has not used this archive before.
     mutating func enter(_ archive: Archive, at url: String, owner: String, node: String?, renews: Bool) throws -> Bool {
         let (isKnown, hasConsent) = (values["archive"] == archive.id.hexText, hasConsent)
-        let writer = node ?? values["writer"] ?? randomID()
+        let writer = node ?? (isKnown ? values["writer"] : nil) ?? randomID()
         let token = try archive.find("writers/\(writer)")?.array.text
         let isOwner = try archive.firstOwner == owner || archive.find("owners/\(owner)") != nil
         if !hasConsent {
-            // A cluster gets its id when its first node meets the second.
-            guard isOwner || isKnown && values["owner"] == writer else {
+            // A cluster gets its id when its first node meets the second, and a replica inherits its primary's name.
+            guard isOwner || isKnown && (node == nil || values["owner"] == writer) else {
                 throw refusal("The archive belongs to another server or cluster.")
             }
             let isSameFolder = !isKnown || values["inode"] == "\(spool.inode)" && values["is-copy"] == nil
@@ -64,11 +64,11 @@ struct WriterIdentity {
         ]
         try save()
         try archive.write(Blob(Array(new.utf8)), as: "writers/\(writer)")
-        Files.remove(spool.path(Self.consentFile))
+        Files.remove(consentPath)
         return !isKnown
     }
 
-    /// The node was a replica, and has become a server of its own beside its primary.
+    /// The node has become a server of its own beside the primary that writes.
     mutating func markAsCopy() throws {
         values["is-copy"] = "yes"
         try save()

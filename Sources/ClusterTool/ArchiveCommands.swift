@@ -142,7 +142,12 @@ private struct Find: ArchiveCommand {
             LogQuery(words: words, key: key.map { Array($0.utf8) }, times: start...end, limit: limit)
         )
         if hasMore { terminal.note("There are older matches. Pass --limit or --to to see them.") }
-        if commands.isEmpty { terminal.note("The archive has no such command.") }
+        if commands.isEmpty {
+            terminal.note(
+                "The archive has no such command. The newest ones arrive within archive-interval. Changes of a cluster's users and "
+                    + "indexes are not in the log, and a command across shards appears as its effects: try --key."
+            )
+        }
         if reader.windows.count > 1 { terminal.note("The archive has gaps, so commands may be missing.") }
         terminal.show(
             lines: commands.map { found in

@@ -61,9 +61,10 @@ extension ArchiveReader {
         }
         let progress = ProgressCounter(title: "Searching the log", total: nil, unit: "bytes", reporter)
         var hits: [Hit] = []
-        for reader in readers {
-            guard let offset = try reader.offset(before: start) ?? reader.offsetOfFirstMark() else { continue }
+        func search(_ reader: LogReader) throws {
+            guard let offset = try reader.offset(before: start) ?? reader.offsetOfFirstMark() else { return }
             var (time, isWanted, found) = (Int64(0), Bool?.none, [Hit]()[...])
+            defer { hits += found }
             try reader.read(from: offset, until: end, onObject: progress.add) { entry in
                 if case .time(let marked) = entry { (time, isWanted) = (marked, nil) }
                 guard case .command(let arguments) = entry, query.matches(arguments, table) else { return }
@@ -72,7 +73,13 @@ extension ArchiveReader {
                 found = found.suffix(query.limit)
                 found.append(Hit(time: time, text: Self.text(of: arguments), timelines: [reader.leg.timeline.id]))
             }
-            hits += found
+        }
+        for reader in readers {
+            do { try search(reader) } catch let error as ArchiveError where error.badObject != nil {
+                reporter.note(
+                    "Warning: \(error) The log of its shard was searched only up to there. --from can begin after it."
+                )
+            }
         }
         let joined = Self.joinShards(hits)
         return (joined.suffix(query.limit).map(describe), joined.count > query.limit)

@@ -47,7 +47,10 @@ package struct ArchiveReader {
     package var shortfall: String? {
         let end = catalog.windows.last?.upperBound ?? 0
         guard catalog.endsWithHole || catalog.lastTime - end > Self.lagMilliseconds else { return nil }
-        let cause = catalog.endsWithHole ? "objects before it are missing" : "the log of some slots is missing"
+        let cause =
+            !catalog.hasBase
+            ? "its first snapshot is not uploaded yet, or is missing"
+            : catalog.endsWithHole ? "objects before it are missing" : "the log of some slots is missing"
         return "The archive has log until \(WallTime(catalog.wallTime(at: catalog.lastTime))), but \(cause)."
     }
 

@@ -70,7 +70,8 @@ extension SeededGenerator {
             #expect(random.damage(log).withBytes { Array(Mark.all(in: $0, at: 1000)).count } <= 2)
             let text = random.damage(Array("\(name)".utf8)).text
             #expect(ObjectName(text)?.description ?? text == text)
-            #expect(XMLElements(random.damage(Array("<Key>a&amp;b</Key>".utf8)))["Key"].count <= 1)
+            let xml = random.damage(Array("<Key>a&amp;b</Key>".utf8))
+            #expect(XMLElements(xml)["Key"].count <= xml.indices.count { xml[$0...].starts(with: "Key".utf8) })
         }
     }
 

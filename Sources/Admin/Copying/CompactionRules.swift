@@ -35,8 +35,16 @@ struct CompactionRules: Sendable {
         destinations.merge(other.destinations) { $1 }
     }
 
+    var remarks: [String] { restingRemarks + halfRemarks }
+
+    private var halfRemarks: [String] {
+        Set(sources.keys).symmetricDifference(destinations.keys).compactMap { sources[$0] ?? destinations[$0] }.map {
+            "The series \($0) comes without the other series of its compaction rule, so the rule will rest. Copy both series."
+        }.sorted()
+    }
+
     /// A heading and a line for each rule that rests, or nothing.
-    var remarks: [String] {
+    private var restingRemarks: [String] {
         // A node applies a rule only within one slot.
         let resting = sources.compactMap { rule, source in
             destinations[rule].flatMap { $0.slot == source.slot ? nil : "from \(source) to \($0)" }

@@ -19,6 +19,9 @@ package struct Catalog: Sendable {
     /// A time in a shorter gap is restored as the moment before it. The hand-over of a slot can leave such a gap.
     package static let toleranceMilliseconds: Int64 = 100
 
+    /// Without epochs, a primary that goes on for longer than this beside a promoted replica was not replaced by it.
+    package static let handOverMilliseconds: Int64 = 2000
+
     /// The times at which a run gives the state of its shard.
     struct Coverage {
         let timeline: TimelineID
@@ -54,6 +57,8 @@ package struct Catalog: Sendable {
 
     /// The logical times that can be restored, in ascending order.
     package var windows: [Range<Int64>] { cutTimes.joined(across: Self.toleranceMilliseconds) }
+
+    package var hasBase: Bool { timelines.values.contains { !$0.bases.isEmpty } }
 
     /// The last logical time of which any shard has uploaded its log.
     package var lastTime: Int64 { timelines.values.map(\.lastTime).max() ?? 0 }
@@ -133,13 +138,18 @@ package struct Catalog: Sendable {
         return nil
     }
 
-    private func coverages(of timeline: ArchivedTimeline) -> [Coverage] {
-        guard let origin = timeline.origin else { return [] }
+    func successor(of timeline: ArchivedTimeline) -> TimelineOrigin? {
         // A replaced primary that restarts may begin a timeline, too, but has an older epoch.
-        let successor = timelines.values.compactMap(\.notes.first).filter {
+        timelines.values.compactMap(\.notes.first).filter {
             $0.origin.predecessor == timeline.id && !$0.claim.isEmpty
+                && ($0.claim.epoch > 0 || timeline.lastTime - $0.origin.time <= Self.handOverMilliseconds)
         }
         .max { ($0.claim.epoch, $1.origin.time) < ($1.claim.epoch, $0.origin.time) }?.origin
+    }
+
+    private func coverages(of timeline: ArchivedTimeline) -> [Coverage] {
+        guard let origin = timeline.origin else { return [] }
+        let successor = successor(of: timeline)
         return timeline.runs.compactMap { run in
             let starts = [origin.time] + timeline.bases.map(\.time)
             guard

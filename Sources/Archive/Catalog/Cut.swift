@@ -53,7 +53,7 @@ extension Catalog {
     func holders(at time: Int64) -> [Holder]? {
         var holders = coverages.filter { $0.times.contains(time) }.compactMap { coverage in
             timelines[coverage.timeline]?.note(at: time).map { Holder(coverage: coverage, note: $0) }
-        }.sorted { $0.note.outranks($1.note) }
+        }.sorted { outranks($0.note, $1.note) }
         var open = Self.allSlots
         func assign(_ slots: (Holder) -> SlotSet) {
             for index in holders.indices where !open.isEmpty {
@@ -119,13 +119,20 @@ extension Catalog {
             guard time < timeline.lastTime, let note = timeline.note(at: time),
                 !holders.contains(where: { $0.coverage.timeline == timeline.id })
             else { return false }
-            return holders.contains { note.outranks($0.note) && note.claim.owned.overlaps($0.slots) }
+            return holders.contains { outranks(note, $0.note) && note.claim.owned.overlaps($0.slots) }
+                && (note.claim.epoch > 0 || time < successor(of: timeline)?.time ?? .max)
         }
     }
-}
 
-extension Note {
-    fileprivate func outranks(_ other: Note) -> Bool {
-        (claim.epoch, origin.time) > (other.claim.epoch, other.origin.time)
+    /// Without epochs, the line of primaries that was there first wins. So a second writer cannot change the past.
+    private func outranks(_ note: Note, _ other: Note) -> Bool {
+        guard note.claim.epoch == 0, other.claim.epoch == 0 else {
+            return (note.claim.epoch, note.origin.time) > (other.claim.epoch, other.origin.time)
+        }
+        func starts(_ note: Note) -> [Int64] {
+            sequence(first: note.origin) { timelines[$0.predecessor]?.origin }.prefix(timelines.count).map(\.time)
+                .reversed()
+        }
+        return starts(note).lexicographicallyPrecedes(starts(other))
     }
 }

@@ -421,7 +421,10 @@ package final class ChangeLog: ChangeRecorder, Sendable {
                 // Clients may have written to this replica while it connected. Their changes are then in the log where
                 // those of the primary belong.
                 if state.end != offset { (state.blocks, state.readers) = ([], [:]) }
-                if id != state.history.id { state.branch(to: state.history.continued(as: id, at: offset)) }
+                if id != state.history.id {
+                    state.branch(to: state.history.continued(as: id, at: offset))
+                    state.marker?.didBranch(at: offset)
+                }
             }
             (state.end, state.isKept, state.followsPrimary) = (offset, true, true)
         }

@@ -12,6 +12,8 @@ package protocol ChangeMarker: AnyObject, Sendable {
     func didAdd(_ block: ChangeBlock)
     /// The log has lost its bytes, and goes on at another offset or with other data.
     func didJump(from end: Int64, to start: Int64)
+    /// The next bytes come from another primary, which may write no marks.
+    func didBranch(at offset: Int64)
     /// A snapshot begins here, so a reader may lack all that came before.
     func didBeginSnapshot()
 
