@@ -19,7 +19,7 @@ package struct DataDigest: ValueDigest {
         guard keyspaces.contains(where: { $0.count(in: database) > 0 }) else { return }
         append(number: database)
         for keyspace in keyspaces {
-            keyspace.forEachKey(in: database) { entry in
+            keyspace.forEachValue(in: database) { entry in
                 var key = DataDigest(includesTimes: includesTimes)
                 key.append(entry.key)
                 key.add(valueOf: entry, in: keyspace)

@@ -50,7 +50,7 @@ public struct Entry {
     @inlinable @inline(__always)
     public var string: StringValue {
         let header = header
-        assert(type == .string)
+        assert(type == .string && !isCold)
         if header & Header.encodingMask == Header.integer { return .integer(integer) }
         // Usually none of these flags is set. Then the key follows the header, and the text follows the key.
         let unusual = Header.isOutside | Header.hasExpiry | Header.hasLongKey
@@ -93,17 +93,21 @@ enum Header {
     @inlinable static var integer: UInt64 { UInt64(Encoding.integer.rawValue) << 4 }
     @inlinable static var hasExpiry: UInt64 { 1 << 8 }
     @inlinable static var hasLongKey: UInt64 { 1 << 9 }
-    /// Whether the value part is a pointer.
+    /// Whether the value part refers to something that must be freed with it.
     @inlinable static var isOutside: UInt64 { 1 << 10 }
     /// Whether the entry is a placeholder for a value that a long command has borrowed (`Keyspace.lend`).
     static var isLent: UInt64 { 1 << 11 }
-    /// The bits that determine the position and the length of the key.
-    static var beforeKeyMask: UInt64 { 0xFF << 40 | hasLongKey | hasExpiry }
+    /// Whether the value part is a `ColdValue`.
+    @inlinable static var isCold: UInt64 { 1 << 12 }
+    /// Whether compression has not made the value smaller.
+    static var resistsPacking: UInt64 { 1 << 13 }
+    /// The length of the key, and the flags that exclude the fast path of a lookup.
+    static var beforeKeyMask: UInt64 { 0xFF << 40 | hasLongKey | hasExpiry | isCold }
     static var accessShift: UInt64 { 16 }
     static var accessMask: UInt64 { 0xFF_FFFF << accessShift }
     @inlinable static var longKeyMark: Int { 255 }
     /// The bits that depend on the value.
-    static var payloadMask: UInt64 { 0xFFFF << 48 | isOutside | 0xFF }
+    static var payloadMask: UInt64 { 0xFFFF << 48 | isOutside | isCold | resistsPacking | 0xFF }
 
     /// The offset of the key. Each of the two optional fields before it has eight bytes, so this needs no branch.
     @inlinable @inline(__always)
@@ -197,11 +201,11 @@ extension Entry {
         key.count < Header.longKeyMark ? hasShortKey(key) : hasLongKey(key)
     }
 
-    /// Whether the entry has the key `key`, no expiry, and no long key.
+    /// Whether the entry has the key `key`, no expiry, no long key, and a hot value.
     @inline(__always)
     func isPlain(withKey key: Bytes) -> Bool {
         guard key.count < Header.longKeyMark else { return false }
-        // One comparison checks both flags and the length of the key.
+        // One comparison checks the flags and the length of the key.
         guard header & Header.beforeKeyMask == UInt64(truncatingIfNeeded: key.count) << 40 else { return false }
         return unsafe Bytes(base: base + 8, count: key.count).isEqual(to: key)
     }

@@ -47,7 +47,7 @@ extension Keyspace {
     /// - Complexity: O(*n*) in elements.
     public func checkValues() {
         for database in 0..<totalDatabaseCount {
-            forEachKey(in: database, includingHidden: true) { entry in
+            forEachValue(in: database, includingHidden: true) { entry in
                 switch entry.type {
                 case .string: break
                 case .list: ListValue(entry: entry, keyspace: self).checkInvariants()

@@ -44,6 +44,12 @@ public typealias MemberPath = [[UInt8]]
 public protocol KeyChangeObserver: AnyObject {
     /// Must not change the keyspace. A lookup may be a change, so read values with `storedEntry`.
     func observe(_ change: KeyChange, in keyspace: Keyspace)
+    /// Whether the feature reads the value although no command names its key. Such a value does not go to the disk.
+    func readsValue(of key: Bytes, in database: Int) -> Bool
+}
+
+extension KeyChangeObserver {
+    public func readsValue(of key: Bytes, in database: Int) -> Bool { false }
 }
 
 extension Keyspace {
@@ -74,7 +80,8 @@ extension Keyspace {
         if undoLog?.protects(key, in: database) == true { onChange?(change) } else { report(change) }
     }
 
-    /// Returns the entry of `key`, even if it has expired. Unlike a lookup, this changes nothing.
+    /// Returns the entry of `key`, even if it has expired. Unlike a lookup, this changes nothing. So the value
+    /// may be cold (`withValue`).
     public func storedEntry(of key: Key, in database: Int) -> Entry? {
         self[database][key.slot].entry(of: key.bytes, hash: key.hash)
     }

@@ -22,7 +22,7 @@ extension Keyspace {
 
     /// Records the time at which `key` was changed, if `accessRecord` is `.clockOfChanges` and the key exists.
     public func noteChange(of key: Key, in database: Int) {
-        guard accessRecord == .clockOfChanges, let entry = lookUp(key, in: database, touching: false) else { return }
+        guard accessRecord == .clockOfChanges, let entry = lookUpKey(key, in: database) else { return }
         noteClock(in: entry)
     }
 
@@ -68,8 +68,11 @@ extension Keyspace {
         entry.access = minutes << 8 | UInt64(frequency)
     }
 
-    /// The number of bytes that a key uses: its entry, its value, and its share of a bucket.
-    public func memoryUsage(of entry: Entry) -> Int { entry.usedBytes + Bucket.byteCount / Bucket.width }
+    /// The number of bytes that a key uses: its entry, its value, and its share of a bucket. A cold value
+    /// counts as if it were hot.
+    public func memoryUsage(of entry: Entry) -> Int {
+        entry.usedBytes + (entry.cold.map { $0.plainBytes - entry.valueBytes } ?? 0) + Bucket.byteCount / Bucket.width
+    }
 }
 
 // MARK: - Frequency
@@ -97,11 +100,13 @@ extension Keyspace {
         entry.access = minutes << 8 | counter
     }
 
+    /// How often the clock of the decay has advanced since the last access.
+    func idleMinutes(_ entry: Entry) -> Int { Int((minutes &- entry.access >> 8) & 0xFFFF) }
+
     private func decayedFrequency(_ entry: Entry, decayMinutes: Int) -> UInt64 {
         let counter = entry.access & 0xFF
         guard decayMinutes > 0 else { return counter }
-        let elapsed = (minutes &- entry.access >> 8) & 0xFFFF
-        let lost = elapsed / UInt64(decayMinutes)
+        let lost = UInt64(idleMinutes(entry) / decayMinutes)
         return counter > lost ? counter - lost : 0
     }
 }

@@ -161,7 +161,8 @@ extension Keyspace {
         let isDone = unfinished.key.withBytes { bytes in
             let key = key(bytes)
             let table = self[unfinished.database][key.slot].find(bytes, hash: key.hash, in: environment)
-            guard let entry = table?.entry, entry.type != .string, entry.aggregate.gradualCopy == nil else {
+            guard let entry = table?.entry, entry.type != .string, !entry.isCold, entry.aggregate.gradualCopy == nil
+            else {
                 return true
             }
             return entry.aggregate.evacuateSlice(from: &unfinished.place, budget: &budget, in: environment)
@@ -188,7 +189,7 @@ extension Keyspace {
     }
 
     private func evacuateValue(of entry: Entry, budget: inout Int) -> EvacuationProgress? {
-        guard entry.isOutside, entry.type != .boxed, entry.payload.gradualCopy == nil else { return nil }
+        guard entry.isOutside, !entry.isCold, entry.type != .boxed, entry.payload.gradualCopy == nil else { return nil }
         budget -= 1
         guard entry.type != .string else {
             entry.block.evacuate(in: memory) { entry.block = $0 }

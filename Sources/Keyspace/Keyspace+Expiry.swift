@@ -56,7 +56,7 @@ extension Keyspace {
     /// - Returns: whether the key exists.
     @discardableResult
     public func setExpiry(_ expiry: Int64?, of key: Key, in database: Int) -> Bool {
-        guard let place = find(key, in: database, writing: true) else { return false }
+        guard let place = findKey(key, in: database, writing: true) else { return false }
         let entry = place.entry
         if let expiry, entry.hasExpiry {
             entry.expiryTime = expiry

@@ -69,7 +69,7 @@ extension Keyspace {
 
     /// Lists a hash that was inserted into the database, if it is volatile and its slot is visible.
     func listIfVolatile(_ entry: Entry, _ key: Key, in database: Int) {
-        noteFields(of: HashValue(entry: entry, keyspace: self), under: key, in: database)
+        if !entry.isCold { noteFields(of: HashValue(entry: entry, keyspace: self), under: key, in: database) }
     }
 
     /// Unlists a hash that is removed from the database, if it was listed.

@@ -25,7 +25,7 @@ extension Keyspace {
     }
 
     /// Whether the value of `key` is lent. False if the key was deleted after `lend`.
-    public func hasLent(_ key: Key, in database: Int) -> Bool { find(key, in: database)?.entry.isLent ?? false }
+    public func hasLent(_ key: Key, in database: Int) -> Bool { findKey(key, in: database)?.entry.isLent ?? false }
 
     /// Moves the value of `key` from `borrower` to this keyspace, and replaces the value that is here. Removes the key
     /// if `borrower` does not have it.

@@ -24,6 +24,7 @@ extension Keyspace {
 
     func size(of entry: Entry) -> Int? {
         switch entry.type {
+        case _ where entry.isCold: entry.type == .boxed ? nil : entry.cold?.size
         case .string: entry.string.byteCount
         case .list: ListValue(entry: entry, keyspace: self).count
         case .set: SetValue(entry: entry, keyspace: self).count

@@ -76,7 +76,7 @@ extension Keyspace {
 
     @usableFromInline @inline(never)
     func setLong(_ key: Key, in database: Int, to text: Bytes, expiry: ExpiryRule, from input: InputBuffer?) -> Bool {
-        let place = find(key, in: database, writing: true)
+        let place = findKey(key, in: database, writing: true)
         guard let input, let block = StringBlock(taking: text, from: input, memory: memory) else {
             return putLarge(text, rule: expiry, under: key, at: place, in: database)
         }
@@ -97,14 +97,14 @@ extension Keyspace {
     /// Sets the value of `key` to `number`, whatever the old value is. Returns whether the key is new.
     @discardableResult
     public func set(_ key: Key, in database: Int, to number: Int64, expiry: ExpiryRule = .discard) -> Bool {
-        put(.integer(number), rule: expiry, under: key, at: find(key, in: database, writing: true), in: database)
+        put(.integer(number), rule: expiry, under: key, at: findKey(key, in: database, writing: true), in: database)
     }
 
     /// Sets the value of `key` to `text`, whatever the old value is. It is stored as bytes even if it is the text of an
     /// integer. Returns whether the key is new.
     @discardableResult
     public func setText(_ key: Key, in database: Int, to text: Bytes, expiry: ExpiryRule = .discard) -> Bool {
-        let place = find(key, in: database, writing: true)
+        let place = findKey(key, in: database, writing: true)
         guard Keyspace.fits(text.count, keyCount: key.bytes.count) else {
             return putLarge(text, rule: expiry, under: key, at: place, in: database)
         }
@@ -160,7 +160,7 @@ extension Keyspace {
     /// Whether a string of `byteCount` bytes fits into its entry. The size of an expiry is always counted, so that
     /// EXPIRE never has to move the string out of the entry.
     @inline(__always)
-    private static func fits(_ byteCount: Int, keyCount: Int) -> Bool {
+    static func fits(_ byteCount: Int, keyCount: Int) -> Bool {
         Entry.byteCount(keyCount: keyCount, hasExpiry: true, payload: byteCount) <= Entry.largest
     }
 

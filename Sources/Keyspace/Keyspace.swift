@@ -103,6 +103,10 @@ public final class Keyspace {
     public internal(set) var hasRetiredKeys = false
     /// The unfinished snapshot copies of large values that were removed from their keys. Each copy owns its value.
     var removedCopies: [GradualCopy] = []
+    public private(set) lazy var freezer = Freezer(self)
+    /// The cold values that lookups have thawed since the last `refreeze`.
+    var thawed: [ThawedValue] = []
+
     var lazyFreeList = LazyFreeList()
     /// The kinds of removals that leave large values to `collectGarbage`.
     public var lazyFreeing: LazyFreeing = []
@@ -166,6 +170,7 @@ public final class Keyspace {
     }
 
     deinit {
+        refreeze(mayPromote: false)
         onChange = nil
         observers = []
         freeRetiredTables()
@@ -243,6 +248,14 @@ public final class Keyspace {
         lookUpQuickly(key, in: database, touching: touching) ?? lookUpOnSlowPath(key, in: database, touching: touching)
     }
 
+    /// Like `lookUp`, but the value may be cold, and must not be read. So this needs no disk.
+    public func lookUpKey(_ key: Key, in database: Int, touching: Bool = false) -> Entry? {
+        if let entry = lookUpQuickly(key, in: database, touching: touching) { return entry }
+        guard let entry = findKey(key, in: database)?.entry else { return nil }
+        if touching { touch(entry) }
+        return entry
+    }
+
     /// The fast path of `lookUp`. It finds only entries near the start of a chain that have a short key and no
     /// expiry. With `touching`, it also requires `recordsClock`. Nil does not mean that the key is absent.
     ///
@@ -274,7 +287,7 @@ public final class Keyspace {
     ///
     /// - Parameter writing: as in `find`.
     public func contains(_ key: Key, in database: Int, writing: Bool = false) -> Bool {
-        find(key, in: database, writing: writing) != nil
+        findKey(key, in: database, writing: writing) != nil
     }
 
     /// Returns the place of the entry of `key`, or nil if the key does not exist or counts as expired (`lazyExpiry`).
@@ -283,6 +296,14 @@ public final class Keyspace {
     ///   only be hidden from readers. Otherwise the table would get a second entry for the key.
     @inline(__always)
     func find(_ key: Key, in database: Int, writing: Bool = false) -> Table.EntryPosition? {
+        guard let place = findKey(key, in: database, writing: writing) else { return nil }
+        if place.entry.isCold { thaw(at: place, key, in: database) }
+        return place
+    }
+
+    /// Like `find`, but the value stays cold if it is.
+    @inline(__always)
+    func findKey(_ key: Key, in database: Int, writing: Bool = false) -> Table.EntryPosition? {
         guard let place = self[database][key.slot].find(key.bytes, hash: key.hash, in: environment) else { return nil }
         if place.entry.hasExpiry, place.entry.expiryTime < now {
             return keepsExpired(at: place, key, in: database, writing: writing) ? place : nil
@@ -299,7 +320,7 @@ public final class Keyspace {
     /// - Returns: whether the key existed.
     @discardableResult
     public func remove(_ key: Key, in database: Int, lazily: Bool? = nil) -> Bool {
-        guard let place = find(key, in: database, writing: true) else { return false }
+        guard let place = findKey(key, in: database, writing: true) else { return false }
         let entry = takeOut(place, slot: key.slot, in: database)
         free(entry, lazily: lazily ?? lazyFreeing.contains(.replacement))
         return true

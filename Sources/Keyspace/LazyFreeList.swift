@@ -87,7 +87,9 @@ struct LazyFreeList {
 extension Entry {
     /// The value, if freeing it takes long enough to use the lazy free list. Otherwise nil.
     fileprivate var largeValue: Aggregate? {
-        guard isOutside, type != .string, aggregate.freeingEffort > Entry.leastEffortToDefer else { return nil }
+        guard isOutside, type != .string, !isCold, aggregate.freeingEffort > Entry.leastEffortToDefer else {
+            return nil
+        }
         return aggregate
     }
 

@@ -49,6 +49,8 @@ public enum Encoding: UInt8, CaseIterable {
     case skiplist = 7
     case stream = 8
     case boxed = 9
+    /// A `ColdValue`, which knows the encoding that clients see.
+    case cold = 10
 
     /// The name that Redis uses.
     public var name: StaticString {
@@ -61,6 +63,7 @@ public enum Encoding: UInt8, CaseIterable {
         case .quicklist: "quicklist"
         case .hashTable: "hashtable"
         case .skiplist: "skiplist"
+        case .cold: "cold"
         case .stream: "stream"
         case .boxed: "boxed"
         }
@@ -72,11 +75,14 @@ public enum Encoding: UInt8, CaseIterable {
 
 extension Entry {
     /// The type as TYPE reports it.
-    public var typeName: StaticString { box?.type.kind.name ?? type.name }
+    public var typeName: StaticString { boxedType?.kind.name ?? type.name }
+
+    private var boxedType: (any BoxedValue.Type)? { box?.type ?? cold?.boxedType }
 
     /// The encoding as OBJECT ENCODING reports it. Redis 7.0 reports every list as a quicklist, even a short one.
     public func encodingName(followsRedis70: Bool) -> StaticString {
-        followsRedis70 && type == .list ? Encoding.quicklist.name : box?.type.kind.encodingName ?? encoding.name
+        followsRedis70 && type == .list
+            ? Encoding.quicklist.name : boxedType?.kind.encodingName ?? (cold?.encoding ?? encoding).name
     }
 }
 
@@ -88,6 +94,8 @@ enum Payload {
     case outside(StringBlock)
     /// A value other than a string. The entry becomes its owner.
     case aggregate(Aggregate)
+    /// The entry becomes the owner of its references.
+    case cold(ColdValue)
 
     /// The size of the value part in the entry.
     @inline(__always)
@@ -95,6 +103,7 @@ enum Payload {
         switch self {
         case .integer, .outside, .aggregate: 8
         case .short(let bytes, _): bytes.count
+        case .cold(let value): value.bytes.count
         }
     }
 
@@ -107,6 +116,7 @@ enum Payload {
             case .short(_, let encoding): (.string, encoding, 0)
             case .outside: (.string, .raw, Header.isOutside)
             case .aggregate(let aggregate): (aggregate.type, aggregate.encoding, Header.isOutside)
+            case .cold(let value): (value.type, .cold, Header.isOutside | Header.isCold)
             }
         return UInt64(type.rawValue) | UInt64(encoding.rawValue) << 4 | flags | UInt64(byteCount) << 48
     }
@@ -117,6 +127,7 @@ enum Payload {
         switch self {
         case .integer(let number): unsafe destination.storeBytes(of: number, as: Int64.self)
         case .short(let bytes, _): unsafe bytes.copy(to: destination)
+        case .cold(let value): unsafe value.bytes.copy(to: destination)
         case .outside(let block): unsafe destination.storeBytes(of: UInt(bitPattern: block.base), as: UInt.self)
         case .aggregate(let value): unsafe destination.storeBytes(of: UInt(bitPattern: value.base), as: UInt.self)
         }
@@ -268,6 +279,7 @@ extension Entry {
 
     /// The value part. If it is written to another entry, that entry owns the blocks to which it points.
     var payload: Payload {
+        if let cold { return .cold(cold) }
         if type != .string { return .aggregate(aggregate) }
         if isOutside { return .outside(block) }
         switch string {
@@ -281,7 +293,7 @@ extension Entry {
 
     /// The part of `usedBytes` that is outside the entry.
     var outsideUsedBytes: Int {
-        guard isOutside else { return 0 }
+        guard isOutside, !isCold else { return 0 }
         return type == .string ? block.usedBytes : aggregate.usedBytes
     }
 
@@ -294,6 +306,7 @@ extension Entry {
     /// Frees the memory that the value has outside the entry. The caller must then replace the value or free the entry.
     func freeOutside(to memory: Memory) {
         guard isOutside else { return }
+        if let cold { return cold.release() }
         if type == .string { block.free(to: memory) } else { aggregate.free(to: memory) }
     }
 

@@ -54,6 +54,7 @@ extension KeyCommands {
             arity: .atLeast(3),
             keys: .one(at: 1, [.readWrite, .update]),
             flags: [.write, .fast],
+            traits: .ignoresValues,
             group: .generic,
             since: since,
             history: ["7.0.0": "Takes `NX`, `XX`, `GT` and `LT`."],
@@ -68,7 +69,7 @@ extension KeyCommands {
         let time = try expiryTime(call.integer(2), inSeconds: inSeconds, from: origin)
 
         let key = call.key(1)
-        guard let entry = call.lookUp(key), condition.isMet(by: time, instead: entry.expiry) else {
+        guard let entry = call.lookUpKey(key), condition.isMet(by: time, instead: entry.expiry) else {
             return call.reply.integer(0)
         }
         call.expire(key, at: time)
@@ -81,12 +82,13 @@ extension KeyCommands {
         arity: .exactly(2),
         keys: .one(at: 1, [.readWrite, .update]),
         flags: [.write, .fast],
+        traits: .ignoresValues,
         group: .generic,
         since: "2.2.0",
         syntax: "<key:key>"
     ) { call throws(CommandError) in
         let key = call.key(1)
-        guard let entry = call.lookUp(key), entry.hasExpiry else { return call.reply.integer(0) }
+        guard let entry = call.lookUpKey(key), entry.hasExpiry else { return call.reply.integer(0) }
         call.keyspace(of: key).setExpiry(nil, of: key, in: call.database)
         call.didChange(key, .generic("persist"))
         call.reply.integer(1)
@@ -147,6 +149,7 @@ extension KeyCommands {
             arity: .exactly(2),
             keys: .one(at: 1, [.readOnly, .access]),
             flags: [.readonly, .fast],
+            traits: .ignoresValues,
             group: .generic,
             since: since,
             history: history,

@@ -7,7 +7,7 @@ extension KeyCommands {
     static let object = Command(
         "object",
         "A container for commands that show how values are stored.",
-        traits: .inspectsKeys,
+        traits: [.inspectsKeys, .ignoresValues],
         group: .generic,
         since: "2.2.3",
         helpSince: "6.2.0",

@@ -34,6 +34,7 @@ extension StringCommands {
         arity: .atLeast(3),
         keys: .all(from: 1, step: 2, [.overwrite, .update]),
         flags: [.write, .denyoom],
+        traits: .ignoresValues,
         routing: .split(.agreement),
         group: .string,
         since: "1.0.1",
@@ -52,6 +53,7 @@ extension StringCommands {
         arity: .atLeast(3),
         keys: .all(from: 1, step: 2, [.overwrite, .insert]),
         flags: [.write, .denyoom],
+        traits: .ignoresValues,
         group: .string,
         since: "1.0.1",
         complexity: "O(N) where N is the number of keys",
@@ -59,7 +61,7 @@ extension StringCommands {
     ) { call throws(CommandError) in
         guard call.arguments.count % 2 == 1 else { throw .wrongArity }
         for index in stride(from: 1, to: call.arguments.count, by: 2) {
-            guard call.lookUp(call.key(index)) == nil else { return call.reply.integer(0) }
+            guard call.lookUpKey(call.key(index)) == nil else { return call.reply.integer(0) }
         }
         setPairs(call, 1..<call.arguments.count, expiry: .discard)
         call.reply.integer(1)
@@ -71,7 +73,7 @@ extension StringCommands {
         arity: .atLeast(4),
         keys: .counted(at: 1, step: 2, [.overwrite, .update]),
         flags: [.write, .denyoom, .movableKeys],
-        traits: .hasConditionAfterKeys,
+        traits: [.hasConditionAfterKeys, .ignoresValues],
         routing: .split(.agreement),
         group: .string,
         since: "9.1.0",
@@ -93,7 +95,7 @@ extension StringCommands {
         let options = try StringOptions(call.arguments, from: end, accepting: .msetex)
         let expiry = try options.lifetime.expiryRule(call)
         for index in stride(from: 2, to: end, by: 2) where options.looksAtPrevious {
-            guard try options.isMet(by: call.lookUp(call.key(index)), call.arguments) else {
+            guard try options.isMet(by: call.lookUpKey(call.key(index)), call.arguments) else {
                 return call.reply.integer(0)
             }
         }

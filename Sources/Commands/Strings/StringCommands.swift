@@ -33,6 +33,7 @@ public enum StringCommands {
         arity: .atLeast(3),
         keys: .one(at: 1, [.readWrite, .access, .update, .variableFlags], ofCall: accessOfSet),
         flags: [.write, .denyoom],
+        traits: .readsValueByOption,
         group: .string,
         since: "1.0.0",
         history: [
@@ -76,7 +77,9 @@ public enum StringCommands {
         let key = call.key(1)
 
         if options.looksAtPrevious {
-            let entry = options.returnsPrevious ? call.read(key) : call.lookUp(key)
+            let entry =
+                options.returnsPrevious
+                ? call.read(key) : options.comparesValue ? call.lookUp(key) : call.lookUpKey(key)
             if let entry, options.returnsPrevious, !entry.isString { throw .wrongType }
             let isMet = try options.isMet(by: entry, call.arguments)
             if options.returnsPrevious {
@@ -88,7 +91,7 @@ public enum StringCommands {
             }
         }
         if followsRedis88, case .at(let time) = expiry, call.isPast(time) {
-            if call.lookUp(key) != nil { call.expire(key, at: time) }
+            if call.lookUpKey(key) != nil { call.expire(key, at: time) }
         } else {
             call.set(key, to: call.arguments[2], expiry: expiry)
             call.propagateString(key, call.arguments[2], expiry)
@@ -102,12 +105,13 @@ public enum StringCommands {
         arity: .exactly(3),
         keys: .one(at: 1, [.overwrite, .insert]),
         flags: [.write, .denyoom, .fast],
+        traits: .ignoresValues,
         group: .string,
         since: "1.0.0",
         syntax: "<key:key> <value>"
     ) { call throws(CommandError) in
         let key = call.key(1)
-        guard call.lookUp(key) == nil else { return call.reply.integer(0) }
+        guard call.lookUpKey(key) == nil else { return call.reply.integer(0) }
         call.set(key, to: call.arguments[2])
         call.reply.integer(1)
     }
@@ -118,6 +122,7 @@ public enum StringCommands {
         arity: .exactly(4),
         keys: .one(at: 1, [.overwrite, .update]),
         flags: [.write, .denyoom],
+        traits: .ignoresValues,
         group: .string,
         since: "2.0.0",
         syntax: "<key:key> <seconds:integer> <value>",
@@ -132,6 +137,7 @@ public enum StringCommands {
         arity: .exactly(4),
         keys: .one(at: 1, [.overwrite, .update]),
         flags: [.write, .denyoom],
+        traits: .ignoresValues,
         group: .string,
         since: "2.6.0",
         syntax: "<key:key> <milliseconds:integer> <value>",

@@ -82,6 +82,7 @@ struct StringOptions {
 
     /// Whether the command must look up the old value.
     var looksAtPrevious: Bool { returnsPrevious || condition != .none || comparison != nil }
+    var comparesValue: Bool { comparison != nil }
 
     /// Whether the conditions allow the write if `previous` is the current entry.
     func isMet(by previous: Entry?, _ arguments: Arguments) throws(CommandError) -> Bool {

@@ -293,7 +293,7 @@ public final class Call {
     ///
     /// - Parameter reportsMiss: whether a missing key causes a `keymiss` notification.
     public func peek(_ key: Key, reportsMiss: Bool = true) -> Entry? {
-        guard let entry = withKeyspace(of: key, { $0.lookUp(key, in: database, touching: false) }) else {
+        guard let entry = withKeyspace(of: key, { $0.lookUpKey(key, in: database) }) else {
             missCount &+= 1
             if reportsMiss, reportsMisses { notify(.miss, key) }
             return nil
@@ -308,11 +308,16 @@ public final class Call {
         withKeyspace(of: key) { $0.lookUp(key, in: database, touching: notesAccess) }
     }
 
+    /// Like `lookUp`, for a command that does not read the value.
+    func lookUpKey(_ key: Key) -> Entry? {
+        withKeyspace(of: key) { $0.lookUpKey(key, in: database, touching: notesAccess) }
+    }
+
     /// Returns the type of the value of `key`; nil if the key does not exist. The lookup does not count as an access.
     ///
     /// - Parameter database: the database of the key; nil for the selected one.
     func type(of key: Key, database: Int? = nil) -> ValueType? {
-        withKeyspace(of: key) { $0.lookUp(key, in: database ?? self.database, touching: false)?.type }
+        withKeyspace(of: key) { $0.lookUpKey(key, in: database ?? self.database)?.type }
     }
 
     /// Sets `key` to the string `value`, replaces a value of any type, and reports the change.

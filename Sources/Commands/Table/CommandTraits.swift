@@ -1,5 +1,7 @@
 // The special treatment that a command needs from the executor. Unlike its flags, clients do not see it.
 
+package import ApusProtocol
+
 /// The subcommands of a container have its traits, too.
 public struct CommandTraits: OptionSet, Sendable {
     public let rawValue: UInt32
@@ -47,6 +49,10 @@ public struct CommandTraits: OptionSet, Sendable {
     /// It takes elements from its first key, and only adds them to its second. Between slots, it records these halves
     /// as two commands. So it can run without the value of the second key.
     public static let movesElements = CommandTraits(rawValue: 1 << 15)
+    /// It reads no value, so it does not wait for the disk.
+    public static let ignoresValues = CommandTraits(rawValue: 1 << 26)
+    /// It reads the former value only with the option GET or with a comparison, like SET.
+    public static let readsValueByOption = CommandTraits(rawValue: 1 << 27)
 
     // MARK: Indexes
 
@@ -72,4 +78,14 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let subscribes = CommandTraits(rawValue: 1 << 23)
     /// Its channels are patterns.
     public static let takesPatterns = CommandTraits(rawValue: 1 << 24)
+}
+
+extension Command {
+    /// Whether a call may read the values of its keys.
+    package func readsValues(_ arguments: Arguments) -> Bool {
+        guard traits.contains(.readsValueByOption) else { return !traits.contains(.ignoresValues) }
+        return (3..<max(3, arguments.count)).contains {
+            arguments[$0].isWord("GET") || arguments[$0].count > 2 && arguments[$0][0..<2].isWord("IF")
+        }
+    }
 }

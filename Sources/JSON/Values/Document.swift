@@ -37,6 +37,17 @@ extension Document: BoxedValue {
 
     func digest(into digest: inout some ValueDigest) { root.node.text.withBytes { digest.append($0) } }
 
+    static var hasPlainForm: Bool { true }
+    var plainForm: [UInt8] { root.blocks.isEmpty ? root.text : root.node.text }
+
+    static func make(fromPlainForm text: Bytes) -> Document {
+        guard text.count > Piece.greatestSize else { return Document(Piece(text: text.array)) }
+        guard let root = try? JSONParser.read(text, greatestDepth: .max).value else {
+            preconditionFailure("the text of a document is invalid")
+        }
+        return Document(root)
+    }
+
     func checkInvariants() { Self.check(root) }
 
     private static func check(_ piece: Piece) {

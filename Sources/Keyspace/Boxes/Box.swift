@@ -50,6 +50,9 @@ final class BoxCensus: Sendable {
     var types: [any BoxedValue.Type] { counts.withLock { $0.filter { $0.count > 0 }.map { $0.type } } }
     var mayHaveCompanions: Bool { hasSeenCompanions.load(ordering: .relaxed) }
 
+    /// A cold value has no box, so its type counts for good.
+    func noteColdValue(of type: any BoxedValue.Type) { add(1, of: type) }
+
     /// Writes only once, so that the workers do not contend for the cache line.
     fileprivate func noteCompanions() { if !mayHaveCompanions { hasSeenCompanions.store(true, ordering: .relaxed) } }
 
@@ -82,8 +85,8 @@ extension Aggregate {
 }
 
 extension Entry {
-    /// The box of the value; nil for a built-in type.
-    public var box: AnyBox? { type == .boxed ? aggregate.box : nil }
+    /// The box of the value; nil for a built-in type, and for a cold value.
+    public var box: AnyBox? { encoding == .boxed ? aggregate.box : nil }
 
     /// The box of the value; nil if the value has another type.
     @inlinable
@@ -94,7 +97,7 @@ extension Entry {
 }
 
 extension Keyspace {
-    /// The types of boxed values that the node has, or has had a moment ago.
+    /// The types of boxed values that the node has, has had a moment ago, or has ever made cold.
     public var boxedTypes: [any BoxedValue.Type] { census.types }
 
     /// Stores `value` under `key`, which must not exist.
@@ -106,8 +109,10 @@ extension Keyspace {
 
     /// Creates an entry with `value` that is not in the keyspace yet.
     public func makeDetached(boxing value: consuming some BoxedValue, key: Bytes, expiry: Int64?) -> DetachedEntry {
-        detached(.aggregate(Aggregate(Box(value, census), in: memory)), key: key, expiry: expiry)
+        detached(.aggregate(boxed(value)), key: key, expiry: expiry)
     }
+
+    func boxed(_ value: consuming some BoxedValue) -> Aggregate { Aggregate(Box(value, census), in: memory) }
 
     /// Lets `body` change the value in a box of this keyspace, and counts the memory that it uses afterwards.
     @inline(__always)

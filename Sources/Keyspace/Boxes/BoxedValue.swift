@@ -23,10 +23,19 @@ public protocol BoxedValue: Sendable {
     func digest<Digest: ValueDigest>(into digest: inout Digest)
     /// Stops the process if the value is inconsistent. For tests.
     func checkInvariants()
+
+    /// Whether small values of this type may become cold. The next two members are needed only then.
+    static var hasPlainForm: Bool { get }
+    /// Bytes that are equal only for equal values.
+    var plainForm: [UInt8] { get }
+    static func make(fromPlainForm bytes: Bytes) -> Self
 }
 
 extension BoxedValue {
     @inlinable public var hasCompanions: Bool { false }
+    public static var hasPlainForm: Bool { false }
+    public var plainForm: [UInt8] { preconditionFailure("the type has no plain form") }
+    public static func make(fromPlainForm bytes: Bytes) -> Self { preconditionFailure("the type has no plain form") }
 }
 
 /// The names and the number by which clients know a type.

@@ -38,9 +38,14 @@ public final class EntryBatch: @unchecked Sendable {
         byteCount += copy.type == .boxed ? min(copy.usedBytes, 64 << 10) : copy.usedBytes
     }
 
-    /// Visits the copies, database by database.
+    /// Visits the copies, database by database. Cold values are unpacked and read on this thread.
     public func forEach(_ body: (_ database: Int, Entry, Keyspace) -> Void) {
-        for (database, entry) in entries.sorted(by: { $0.database < $1.database }) { body(database, entry, keyspace) }
+        var rest = entries.sorted { $0.database < $1.database }[...]
+        while let database = rest.first?.database {
+            let group = rest.prefix { $0.database == database }
+            keyspace.forEachValue(of: group.lazy.map { $0.entry }) { body(database, $0, keyspace) }
+            rest = rest[group.endIndex...]
+        }
     }
 
     /// Frees all copies.

@@ -96,7 +96,7 @@ public class GradualCopy: @unchecked Sendable {
         switch payload {
         case .aggregate(let aggregate): keyspace.lazyFreeList.freeLater(aggregate)
         case .outside(let block): block.free(to: memory)
-        case .integer, .short: break
+        case .integer, .short, .cold: break
         }
     }
 
@@ -254,14 +254,14 @@ extension Payload {
     var gradualCopy: GradualCopy? {
         get {
             switch self {
-            case .integer, .short: nil
+            case .integer, .short, .cold: nil
             case .outside(let block): block.stringCopy
             case .aggregate(let aggregate): aggregate.gradualCopy
             }
         }
         nonmutating set {
             switch self {
-            case .integer, .short: break
+            case .integer, .short, .cold: break
             case .outside(let block): block.stringCopy = newValue as? StringCopy
             case .aggregate(let aggregate): aggregate.gradualCopy = newValue
             }
@@ -270,7 +270,7 @@ extension Payload {
 
     var outsideUsedBytes: Int {
         switch self {
-        case .integer, .short: 0
+        case .integer, .short, .cold: 0
         case .outside(let block): block.usedBytes
         case .aggregate(let aggregate): aggregate.usedBytes
         }

@@ -201,7 +201,7 @@ extension Keyspace {
         switch entry.encoding {
         case .hashTable, .skiplist, .quicklist, .stream: entry.usedBytes > limit
         case .listpack, .integerSet: false  // A single block, which is only large with unusual limits.
-        case .boxed: false  // Its copy shares the memory.
+        case .boxed, .cold: false  // Its copy shares the memory.
         default: entry.isOutside && entry.usedBytes > limit * 4
         }
     }

@@ -57,7 +57,7 @@ extension ElementTable {
     }
 
     /// Adds an empty bucket at the end.
-    private func addSlot(memory: Memory) {
+    func addSlot(memory: Memory) {
         let bucketCount = bucketCount
         if bucketCount < Self.pageSlots {
             resizeDirectory(for: bucketCount + 1, used: bucketCount, memory: memory)

@@ -150,13 +150,17 @@ struct ElementTable {
 
     /// Inserts an element that is not in the table yet.
     func insert(_ element: Element, hash: UInt64, in environment: TableEnvironment) {
-        let memory = environment.memory
+        insertWithoutGrowing(element, hash: hash, memory: environment.memory)
+        growIfCrowded(in: environment)
+    }
+
+    @inline(__always)
+    func insertWithoutGrowing(_ element: Element, hash: UInt64, memory: Memory) {
         let index = index(of: hash)
         preserveBucket(index)
         let slot = unsafe slot(at: index)
         unsafe append(element, tag: Self.tag(of: hash), to: slot, lowBits: index, memory: memory)
         unsafe head.pointee.count += 1
-        growIfCrowded(in: environment)
     }
 
     /// Replaces the element at `place` by one with the same field.

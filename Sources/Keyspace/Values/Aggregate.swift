@@ -98,6 +98,7 @@ extension Payload {
     func copy(in environment: TableEnvironment) -> Payload {
         switch self {
         case .integer, .short: self
+        case .cold(let value): .cold(value.retained())
         case .outside(let block): .outside(StringBlock(copying: block.bytes, memory: environment.memory))
         case .aggregate(let aggregate): .aggregate(aggregate.copy(in: environment))
         }
@@ -121,7 +122,7 @@ extension Entry {
     @unsafe
     var structure: UnsafeMutableRawPointer {
         @inline(__always) get {
-            assert(isOutside && type != .string)
+            assert(isOutside && type != .string && !isCold)
             let address = unsafe base.loadUnaligned(fromByteOffset: valueOffset(header), as: UInt.self)
             return unsafe UnsafeMutableRawPointer(bitPattern: address).unsafelyUnwrapped
         }

@@ -12,6 +12,12 @@ final class Indexer: KeyChangeObserver {
         self.table = table
     }
 
+    func readsValue(of key: Bytes, in database: Int) -> Bool {
+        var isCovered = false
+        if database == 0 { table.forEach(covering: key) { _ in isCovered = true } }
+        return isCovered
+    }
+
     func observe(_ change: KeyChange, in keyspace: Keyspace) {
         switch change {
         case .key(let key, 0, let kind):

@@ -98,7 +98,10 @@ final class Index: @unchecked Sendable {
     }
 
     private func parsed(_ entry: Entry, in keyspace: Keyspace) -> ParsedDocument? {
-        StoredDocument(entry, in: keyspace, isJSON: schema.definition.isJSON).map { ParsedDocument($0, schema) }
+        guard entry.type == (schema.definition.isJSON ? .boxed : .hash) else { return nil }
+        return keyspace.withValue(of: entry) { entry in
+            StoredDocument(entry, in: keyspace, isJSON: schema.definition.isJSON).map { ParsedDocument($0, schema) }
+        }
     }
 
     private func store(_ parsed: ParsedDocument?, key: Key, expiry: Int64?, at time: Int64) {

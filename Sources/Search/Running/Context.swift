@@ -109,14 +109,20 @@ private struct Reading {
             let (keyspace, entry) = (call.keyspace(of: key), call.keyspace(of: key).storedEntry(of: key, in: 0))
             guard entry?.isLent != true else { return nil }
             rest.removeFirst()
-            guard let document = entry.flatMap({ StoredDocument($0, in: keyspace, isJSON: isJSON) }) else {
+            let isDocument = try entry.map { entry in
+                try keyspace.withValue(of: entry) { entry -> Bool in
+                    guard let document = StoredDocument(entry, in: keyspace, isJSON: isJSON) else { return false }
+                    try fill(&row, document)
+                    return true
+                }
+            }
+            guard isDocument == true else {
                 // The key may live on in another shard, which has not counted it.
                 if let map = call.executor.slotMap, !map.holds(key.slot) || map.migrationTarget(of: key.slot) != nil {
                     throw SearchError.slotsChanged
                 }
                 return 0
             }
-            try fill(&row, document)
             let byteCount = row.byteCount
             try budget.hold(byteCount)
             done.append(row)

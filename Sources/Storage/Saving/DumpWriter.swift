@@ -114,7 +114,7 @@ extension DataWriter {
     mutating func writeEverything(_ call: Call, where isChosen: (Entry) -> Bool = { _ in true }) {
         for database in 0..<call.databaseCount {
             for keyspace in call.keyspaces {
-                keyspace.forEachKey(in: database, includingHidden: true) {
+                keyspace.forEachValue(in: database, includingHidden: true) {
                     if isChosen($0) { write($0, in: keyspace, of: database) }
                 }
             }

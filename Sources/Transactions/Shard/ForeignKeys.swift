@@ -63,7 +63,7 @@ final class ForeignKeys: KeyOverlay {
         var isComplete = true
         for (name, transfer) in transfers {
             shard.withRawKey(name) { key, keyspace in
-                displaced[name] = keyspace.storedEntry(of: key, in: name.database).map {
+                displaced[name] = keyspace.lookUp(key, in: name.database, touching: false).map {
                     KeyContent(of: $0, in: keyspace)
                 }
                 isComplete = store(transfer.content, as: key, in: name.database, keyspace) && isComplete
@@ -146,7 +146,7 @@ final class ForeignKeys: KeyOverlay {
     private func addResult(of name: KeyName, to effects: Effects) {
         var words: [[UInt8]]? = [Array("DEL".utf8), name.bytes]
         shard.withRawKey(name) { key, keyspace in
-            guard let entry = keyspace.storedEntry(of: key, in: name.database) else { return }
+            guard let entry = keyspace.lookUp(key, in: name.database, touching: false) else { return }
             if entry.type == .string,
                 entry.string.withBytes({
                     $0.count == placeholder.count && $0.array == placeholder
