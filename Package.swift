@@ -83,6 +83,7 @@ let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configurat
 let belowServer =
     belowEngine + [
         "Coordination", "Engine", "Transactions", "System", "Link", "Storage", "Gateway", "Archive", "Archiver",
+        "ColdValues",
     ]
 
 let package = Package(
@@ -126,6 +127,7 @@ let package = Package(
         floor("TimeSeries", on: belowQueries + ["Configuration"]),
         floor("Features", on: belowEngine + features + ["COpenSSL", "Engine", "Search", "Sketches", "TimeSeries"]),
         floor("System", on: ["CSystem", "COpenSSL", "Protocol", "Configuration"]),
+        floor("ColdValues", on: ["CSystem", "CZstd", "Protocol", "Keyspace", "Configuration", "System"]),
         floor("Link", on: ["Protocol", "Cluster", "System"]),
         floor(
             "Archive",
@@ -141,7 +143,7 @@ let package = Package(
         floor(
             "NodeSimulator",
             on: belowEngine + features + [
-                "Coordination", "Simulator", "Engine", "Transactions", "System", "Link", "Gateway",
+                "Coordination", "Simulator", "Engine", "Transactions", "System", "Link", "Gateway", "ColdValues",
             ]
         ),
         floor("Library", named: "Apus", on: belowServer + ["Server", "NodeCommands"]),
@@ -208,6 +210,7 @@ let package = Package(
             "Protocol",
             "Cluster",
             "Gateway",
+            "ColdValues",
             "Transactions"
         ),
         .testTarget(

@@ -90,3 +90,5 @@ void apus_allocate_in_background(bool wanted) {
 bool apus_contains(const void *bytes, size_t count, const void *part, size_t part_count) {
     return memmem(bytes, count, part, part_count) != NULL;
 }
+
+bool apus_bypass_page_cache(int file) { return fcntl(file, F_SETFL, O_DIRECT) == 0; }

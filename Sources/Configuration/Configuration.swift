@@ -169,6 +169,7 @@ public struct Configuration: Sendable {
     public var singleShard = SingleShardOptions()
     public var gateway = GatewaySettings()
     public var archive = ArchiveSettings()
+    public var cold = ColdSettings()
     public var typeDefaults = TypeDefaults()
     public var search = SearchDirectives()
     public var clusterSecretFile = ""

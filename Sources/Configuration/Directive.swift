@@ -145,7 +145,7 @@ extension Directive {
         ("Network", network), ("Process", process), ("Limits", limits), ("Keys and values", keyspace),
         ("Filters and time series", typeDefaults), ("Search", search),
         ("Observation", observation), ("Cluster", cluster), ("Autopilot", autopilot), ("One shard", singleShard),
-        ("Gateway", gateway), ("Archive", archive), ("Replication", replication),
+        ("Gateway", gateway), ("Archive", archive), ("Cold values", coldValues), ("Replication", replication),
         ("Persistence", persistence),
         ("Access", access), ("TLS", transportSecurity), ("HTTP", http), ("Of Redis 8", ofRedis8),
         ("For tests", internals),

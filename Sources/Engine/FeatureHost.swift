@@ -62,7 +62,7 @@ extension Executor {
     public func hasRoom(for byteCount: Int) -> Bool {
         guard settings.isMemoryLimited, origin.isClient, byteCount > 64 << 10 else { return true }
         publishMemory()
-        return byteCount <= (settings.mayEvict ? core.memory.roomWithoutKeys : core.memory.room)
+        return byteCount <= min(core.memory.roomWithoutKeys, settings.mayEvict ? .max : core.memory.roomAfterCooling)
     }
 
     /// Calls `retry` on this worker at the next tick, or at an earlier `resumeRetries`.

@@ -12,7 +12,7 @@ extension Keyspace {
         let aloneByteCount = limits.listAloneByteCount
         limits = ValueLimits(configuration)
         limits.listAloneByteCount = aloneByteCount
-        if !configuration.isActiveDefragmentationOn { cancelDefragmentation() }
+        if !configuration.isActiveDefragmentationOn, !configuration.cold.isOn { cancelDefragmentation() }
     }
 }
 

@@ -62,7 +62,7 @@ extension NodeReading {
 
     private var isOutOfMemory: Bool {
         let limit = Int(clamping: configuration.maxMemory)
-        guard FindingKind.isMemoryFull(roomBytes: core.memory.room, limitBytes: limit) else { return false }
+        guard FindingKind.isMemoryFull(roomBytes: core.memory.roomAfterCooling, limitBytes: limit) else { return false }
         let policy = configuration.maxMemoryPolicy
         let evictsAnyKey = policy.rawValue.hasPrefix("allkeys")
         return policy == .noEviction

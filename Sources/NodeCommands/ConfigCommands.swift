@@ -3,6 +3,7 @@
 
 internal import ApusArchiver
 internal import ApusCluster
+internal import ApusColdValues
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -142,6 +143,7 @@ enum ConfigCommands {
         call.node.replication.resetStatistics()
         call.node.memberCounters.reset()
         call.node.archiver.resetStatistics()
+        call.node.coldStorage.resetStatistics()
         call.askWorkers {
             $0.resetStatistics()
         } _: { _, reply in

@@ -123,6 +123,7 @@ enum ServerCommands {
         arity: .atLeast(3),
         keys: .one(at: 2, [.readOnly]),
         flags: .readonly,
+        traits: .ignoresValues,
         group: .server,
         since: "4.0.0",
         complexity: "O(N) where N is the number of samples.",
@@ -136,7 +137,7 @@ enum ServerCommands {
         }
         let key = call.key(2)
         let keyspace = call.keyspace(of: key)
-        guard let entry = keyspace.lookUp(key, in: call.database, touching: false) else { return call.reply.null() }
+        guard let entry = keyspace.lookUpKey(key, in: call.database) else { return call.reply.null() }
         call.reply.integer(keyspace.memoryUsage(of: entry))
     }
 

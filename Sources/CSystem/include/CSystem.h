@@ -66,6 +66,9 @@ void apus_name_thread(const char *name);
 /// Whether a filter of system calls (seccomp) applies to the process.
 bool apus_has_call_filter(void);
 
+/// Switches a file to direct I/O. Returns false if its file system has none.
+bool apus_bypass_page_cache(int file);
+
 /// Gives the calling thread the policy SCHED_BATCH, a nice value and a time slice. Returns false if the system refuses.
 bool apus_schedule_as_batch(int nice, uint64_t slice_nanoseconds);
 

@@ -48,10 +48,19 @@ struct Admission {
         }
         if let refusal = memoryRefusal(of: work) { return .refuse(refusal) }
         // A user with limited rights and a MULTI come here with each command, and usually meet no other obstacle.
-        guard !executor.obstacles.isEmpty || work.session.obstacles.contains(.onlySubscribes) else { return .run }
+        guard !executor.obstacles.isEmpty || work.session.obstacles.contains(.onlySubscribes) else {
+            return verdictOnColdValues(of: work)
+        }
         let verdict = executor.adopted.verdict(on: work, at: executor.now, followsRedis70: executor.followsRedis70)
         guard case .run = verdict else { return verdict }
+        let coldVerdict = verdictOnColdValues(of: work)
+        guard case .run = coldVerdict else { return coldVerdict }
         return verdictBesideOtherWork(on: work)
+    }
+
+    @inline(__always)
+    private func verdictOnColdValues(of work: WorkUnit) -> Verdict {
+        executor.settings.hasColdValues && !work.isQueued ? executor.cooler.verdict(on: work) : .run
     }
 
     /// Whether other work has a key of a command that cannot queue for it, such as a blocked one that is tried again.

@@ -19,8 +19,10 @@ public struct ExecutionSettings {
     public let queryBufferByteCount: Int
     /// The hard limit for the output of a normal client, in bytes; `Int.max` for none. A client with more is closed.
     public let outputByteLimit: Int
-    /// Whether there is a `maxmemory`.
-    public let isMemoryLimited: Bool
+    /// Whether commands must mind the memory, because there is a `maxmemory` or values may be cold.
+    public private(set) var isMemoryLimited: Bool
+    public private(set) var hasColdValues = false
+    let cold: (idleSeconds: Int, freezesAtOnce: Bool)
     /// The maximum memory of all clients together, in bytes; `Int.max` for no limit.
     public let clientByteCount: Int
     /// The size at which the replies of one run are dropped, and their client is closed for its memory. A smaller
@@ -70,6 +72,8 @@ public struct ExecutionSettings {
     let scriptByteLimit: Int
     let redisVersion: String
 
+    mutating func allowColdValues() { (hasColdValues, isMemoryLimited) = (true, true) }
+
     public init(_ configuration: borrowing Configuration, _ ticks: Ticks) {
         databaseCounts = configuration.databaseCounts
         bulkByteCount = configuration.protoMaxBulkLength
@@ -77,6 +81,7 @@ public struct ExecutionSettings {
         let limit = configuration.clientOutputBufferLimits[.normal].hardBytes
         outputByteLimit = limit > 0 ? max(limit, Self.minimumOutputByteLimit) : .max
         isMemoryLimited = configuration.maxMemory > 0
+        cold = (configuration.cold.idleSeconds, configuration.cold.freezesAtOnce)
         clientByteCount = Self.clientByteCount(configuration)
         evictedReplyByteCount = min(outputByteLimit, max(clientByteCount, 16 << 20))
         tracksLatency = configuration.isLatencyTrackingOn

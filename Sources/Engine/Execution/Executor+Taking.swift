@@ -31,7 +31,7 @@ extension Executor {
     private func moveHold(toSlot slot: Int) -> Bool {
         guard core.partitions.isShared, !notices.hasReceivers, !origin.seesExpiredKeys else { return false }
         if recorder != nil { recordEffects() }
-        if settings.isMemoryLimited { publishMemory() }
+        if settings.isMemoryLimited { settleMemory() }
         guard call.hold.move(toSlot: slot, at: unixNow) else { return false }
         guard !call.hold.isObserved, core.conditions.version == adopted.version else {
             release()
@@ -216,7 +216,7 @@ extension Executor {
         if adopted.isBroadcasting { tracker.broadcastChanges() }
         if !call.hold.set.isEmpty {
             if recorder != nil { recordEffects() }
-            if settings.isMemoryLimited { publishMemory() }
+            if settings.isMemoryLimited { settleMemory() }
             if origin.seesExpiredKeys {
                 let mode = isFollowing ? .hide : core.conditions.current.lazyExpiry
                 for keyspace in call.hold.all { keyspace.lazyExpiry = mode }

@@ -127,6 +127,7 @@ public final class Executor {
     public private(set) lazy var tracker = KeyTracker(self)
     public private(set) lazy var broker = Broker(self)
     public private(set) lazy var evictor = Evictor(self)
+    public private(set) lazy var cooler = Cooler(self)
     public private(set) lazy var maintainer = Maintainer(self)
     public private(set) lazy var writableReplica = WritableReplica(self)
     public private(set) lazy var logger = CommandLogger(self)
@@ -201,6 +202,9 @@ public final class Executor {
             readCounter()
             if let (index, interruption) = executeBatch(session) {
                 session.partial = PartialRequest()
+                if case .postponed(.disk) = interruption {
+                    cooler.readAhead(input[requests.endOffset(of: index)..<input.count], for: session)
+                }
                 switch interruption {
                 case .closes: return (input.count, interruption)
                 case .suspended: return (requests.endOffset(of: index), interruption)
@@ -276,6 +280,7 @@ public final class Executor {
         settle()
         release()
         if notices.hasChanges(total: call.changeCount) { publishChanges() }
+        if settings.hasColdValues { cooler.runDidEnd(of: session) }
         frame.leaveSession()
     }
 
@@ -332,7 +337,9 @@ public final class Executor {
             case .elsewhere: return .elsewhere
             }
         }
-        if isShortOfMemory {
+        if settings.isMemoryLimited,
+            isShortOfMemory || settings.hasColdValues && cooler.concerns(command, firstKey, call)
+        {
             return executeWithObstacles(command, arguments, firstKey, session)
         }
         if command.isQuick, settings.timesTogether {

@@ -39,7 +39,7 @@ public final class WritableReplica {
                     let keyspace = call.keyspace(of: key)
                     let mode = exchange(&keyspace.lazyExpiry, with: .remove)
                     defer { keyspace.lazyExpiry = mode }
-                    next = keyspace.lookUp(key, in: local.database, touching: false)?.expiry.map {
+                    next = keyspace.lookUpKey(key, in: local.database)?.expiry.map {
                         max($0, executor.unixNow)
                     }
                 }

@@ -1,6 +1,6 @@
 // Evicts keys when the process exceeds `maxmemory`: before a command runs, and in idle time.
 //
-// Memory is taken from removed values first, then from slot imports, which fail, and only then from keys.
+// Memory is taken from removed values and by the `Cooler` first, then from slot imports, which fail, and only then from keys.
 
 internal import ApusCommands
 internal import ApusKeyspace
@@ -19,7 +19,7 @@ public final class Evictor {
         case enough
         /// The limit is exceeded, but more memory can be reclaimed: commands are not refused meanwhile.
         case working
-        /// The limit is exceeded until a slot import has ended: commands are not refused meanwhile.
+        /// The limit is exceeded until a slot import has ended, or values are cold: commands are not refused meanwhile.
         case waiting
         /// The limit is exceeded, and no key can be evicted.
         case exhausted
@@ -56,6 +56,7 @@ public final class Evictor {
     /// Frees removed values and evicts keys until the process is within its limit or the time is over. The partitions
     /// take turns, because keys are spread evenly over them.
     private func reclaim(until deadline: UInt64) -> Outcome {
+        if executor.settings.hasColdValues, executor.cooler.makeRoom().makesRoom { return .waiting }
         guard mayReclaim else { return .enough }
         var (room, fruitless, steps) = (Outcome.enough, PartitionSet.none, 0)
         var wasBusy = false

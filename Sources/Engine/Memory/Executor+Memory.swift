@@ -27,6 +27,12 @@ extension Executor {
         )
     }
 
+    /// Called before partitions are unlocked.
+    func settleMemory() {
+        if settings.hasColdValues { cooler.refreeze() }
+        publishMemory()
+    }
+
     /// Reports the memory of the keys in the locked partitions to the `MemoryBudget`.
     func publishMemory() {
         call.hold.set.forEach { partition in

@@ -66,6 +66,7 @@ public final class Maintainer {
         run { $0.expireFieldsSlice(budget: Self.expiredFields) }
         if resizesTables { run { $0.rehashSlice(budget: Self.movedEntries) } }
         run { $0.collectGarbage(budget: Self.freedBlocks) }
+        if executor.settings.hasColdValues { run(executor.cooler.maintain) }
         run { $0.collectReturnedBlocks(atMost: Self.freedBlocks) }
         run { keyspace in
             if core.isClusterEnabled { core.occupancy.note(partition, hasKeys: keyspace.totalCount > 0) }

@@ -19,6 +19,10 @@ public final class MemoryBudget: Sendable {
     public let queries = QueryMemory()
     /// `Int.max` for no limit.
     private let limit = Atomic<Int>(.max)
+    /// `maxmemory`, even on a replica that evicts no keys.
+    private let configuredLimit = Atomic<Int>(.max)
+    private let roomByCooling = Atomic<Int>(0)
+    private let coldStoreBytes = Atomic<Int>(0)
     /// The memory of the process without keys, indexes, clients, and changes that wait for replicas or the append-only file.
     private let base = Atomic<Int>(0)
     private let lastMeasured = Atomic<Int>(0)
@@ -47,16 +51,17 @@ public final class MemoryBudget: Sendable {
 
     public init() {}
 
-    public var baseBytes: Int { base.load(ordering: .relaxed) + liveIndexes.load(ordering: .relaxed) }
+    public var baseBytes: Int { base.load(ordering: .relaxed) + liveIndexes.load(ordering: .relaxed) + coldOverhead }
     public var clientBytes: Int { clients.load(ordering: .relaxed) + moveBuffers.load(ordering: .relaxed) }
 
     /// The bytes that are left; negative if the limit is exceeded.
-    public var room: Int {
-        let limit = limit.load(ordering: .relaxed)
+    public var room: Int { room(below: limit.load(ordering: .relaxed)) }
+
+    private func room(below limit: Int) -> Int {
         guard limit != .max else { return .max }
         let free = max(0, limit - baseBytes - keptKeys.load(ordering: .relaxed))
         let charged = min(clients.load(ordering: .relaxed), clientLimit.load(ordering: .relaxed))
-        return limit - baseBytes - keys.load(ordering: .relaxed) - charged + max(0, charged - displaceableBytes - free)
+        return limit - baseBytes - keys.load(ordering: .relaxed) - charged + max(0, charged - limit / 50 - free)
     }
 
     var roomWithoutKeys: Int { limit.load(ordering: .relaxed) - baseBytes }
@@ -65,7 +70,7 @@ public final class MemoryBudget: Sendable {
     ///
     /// They leave a fiftieth of the limit free, so that the next clients evict nothing either.
     public var roomForMoves: Int? {
-        let room = room
+        let room = roomAfterCooling
         return room == .max ? nil : room - displaceableBytes
     }
 
@@ -87,7 +92,11 @@ public final class MemoryBudget: Sendable {
     }
 
     /// - Parameter limit: 0 for none.
-    public func setLimit(_ limit: Int) { self.limit.store(limit <= 0 ? .max : limit, ordering: .relaxed) }
+    /// - Parameter isBinding: whether keys are evicted or refused at the limit. Values become cold in any case.
+    public func setLimit(_ limit: Int, isBinding: Bool = true) {
+        self.limit.store(limit <= 0 || !isBinding ? .max : limit, ordering: .relaxed)
+        configuredLimit.store(limit <= 0 ? .max : limit, ordering: .relaxed)
+    }
 
     /// Keeps the memory of clients above `limit` from evicting keys.
     ///
@@ -130,6 +139,32 @@ public final class MemoryBudget: Sendable {
         let lasting = isFirst ? measured : min(measured, lastMeasured.load(ordering: .relaxed))
         lastMeasured.store(measured, ordering: .relaxed)
         if isFirst || abs(lasting - base.load(ordering: .relaxed)) > 1 << 20 { base.store(lasting, ordering: .relaxed) }
+    }
+
+    // MARK: Cold values
+
+    var coolingLimit: Int? {
+        if case let limit = configuredLimit.load(ordering: .relaxed), limit != .max { limit } else { nil }
+    }
+    var roomBeforeCooling: Int { room(below: configuredLimit.load(ordering: .relaxed)) }
+    /// The room that the `Cooler` tries to keep.
+    var coolingReserve: Int { (coolingLimit ?? 0) / 25 }
+
+    /// The estimated bytes of further values that fit besides `room`, because values can become cold.
+    public internal(set) var coldRoom: Int {
+        get { roomByCooling.load(ordering: .relaxed) }
+        set { roomByCooling.store(newValue, ordering: .relaxed) }
+    }
+
+    /// `ColdStore.overheadBytes`. It is no part of the measured base, which stands still while data are loaded.
+    public internal(set) var coldOverhead: Int {
+        get { coldStoreBytes.load(ordering: .relaxed) }
+        set { coldStoreBytes.store(newValue, ordering: .relaxed) }
+    }
+
+    public var roomAfterCooling: Int {
+        let (sum, isEndless) = room.addingReportingOverflow(coldRoom)
+        return isEndless ? .max : sum
     }
 
     // MARK: Removed values

@@ -58,6 +58,7 @@ public enum TransactionCommands {
         arity: .atLeast(2),
         keys: .all(from: 1, [.readOnly]),
         flags: [.noscript, .loading, .stale, .fast, .allowBusy, .transactional],
+        traits: .ignoresValues,
         routing: .watch,
         group: .transactions,
         since: "2.2.0",

@@ -35,6 +35,8 @@ public enum Postponement: Sendable {
     case pause
     /// As `pause`, but a `KeyGuard` withholds a key, and resumes the session itself.
     case lock
+    /// Its values are being read from the tier, and the `Fetcher` resumes the session.
+    case disk
 }
 
 extension Executor {
@@ -71,9 +73,9 @@ extension Executor {
     }
 
     /// Lets a session try again whose turn has come.
-    func resumePostponed(_ id: Int64) {
-        guard let session = host.session(id), case .postponed(.lock) = session.suspension else { return }
-        waitingRoom.remove(session, postponedFor: .lock)
+    func resumePostponed(_ id: Int64, for reason: Postponement = .lock) {
+        guard let session = host.session(id), case .postponed(reason) = session.suspension else { return }
+        waitingRoom.remove(session, postponedFor: reason)
         resume(session)
     }
 

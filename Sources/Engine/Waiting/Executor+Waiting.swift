@@ -88,7 +88,7 @@ extension Executor {
         item.bytes.withBytes { bytes in
             let key = core.partitions.key(bytes)
             let keyspace = call.keyspace(of: key)
-            let type = { keyspace.lookUp(key, in: item.key.database, touching: false)?.type }
+            let type = { keyspace.lookUpKey(key, in: item.key.database)?.type }
             var (index, present, signalCount) = (0, type(), 0)
             while let wait = core.observers[partition].waits.wait(at: index, for: item.key, isGone: present == nil) {
                 if present == wait.type || wait.alsoOnDeletion,

@@ -42,7 +42,7 @@ package enum FieldMerge: Equatable, Sendable {
         "number_of_cached_scripts", "number_of_functions", "number_of_libraries", "rdb_bgsave_in_progress",
         "aof_rewrite_in_progress", "aof_rewrite_scheduled", "aof_pending_rewrite", "aof_rewrites_consecutive_failures",
         "pubsub_channels", "pubsub_patterns", "pubsubshard_channels", "tracking_total_prefixes", "current_fork_perc",
-        "expired_stale_perc",
+        "expired_stale_perc", "cold_values_enabled", "tier_reads_perc",
     ]
 
     package init(of metric: Metric, in section: MetricSection) {
@@ -87,7 +87,7 @@ extension MetricSection {
     /// The members whose gauges the gateway merges; nil if the section describes the entry node.
     package var members: Members? {
         switch title {
-        case "Memory", "Persistence", "Archive", "Keyspace": .primaries
+        case "Memory", "Persistence", "Archive", "Coldvalues", "Keyspace": .primaries
         case "Clients", "Stats", "Commandstats", "Errorstats", "Latencystats": .all
         default: nil
         }

@@ -3,6 +3,7 @@
 
 internal import ApusArrays
 internal import ApusCluster
+package import ApusColdValues
 public import ApusCommands
 public import ApusConfiguration
 public import ApusEngine
@@ -24,6 +25,7 @@ public final class TestNode {
     public let executors: [Executor]
     private let hosts: [Host]
     private var sessionCount: Int64 = 0
+    private var coldStorage: ColdStorage?
 
     private final class Host: ExecutorHost {
         var unixMicroseconds: Int64 = 1_000_000_000
@@ -119,12 +121,23 @@ public final class TestNode {
         change(&configuration)
         for executor in executors { executor.settings = ExecutionSettings(configuration, core.ticks) }
         core.memory.setLimit(configuration.maxMemory)
+        if let coldStorage {
+            coldStorage.adopt(configuration.cold, memoryLimit: configuration.maxMemory)
+            for executor in executors { executor.cooler.adopt(coldStorage) }
+        }
         core.memory.queries.setLimit(configuration.queryMemoryLimit, maxMemory: configuration.maxMemory)
         executors[0].withPartitions(core.partitions.all) {
             for keyspace in executors[0].call.keyspaces { keyspace.apply(configuration) }
             executors[0].keyEvents.setKeyEvents(configuration.keyspaceEvents)
             executors[0].limitDidChange()
         }
+    }
+
+    /// Lets values become cold from the next `configure` on. The test runs the work of the tier's threads.
+    package func allowColdValues(on disk: SimulatedDisk?) -> ColdStorage {
+        let storage = ColdStorage(disk: disk, warn: { _ in }, runInBackground: { $0() })
+        coldStorage = storage
+        return storage
     }
 
     // MARK: Time and messages

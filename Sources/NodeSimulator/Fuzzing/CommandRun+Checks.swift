@@ -1,5 +1,6 @@
 // Checks a node's data during a fuzzer run, and checks for leaks at the end of the run.
 
+internal import ApusColdValues
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -64,6 +65,9 @@ extension CommandRun {
         }
         guard let counts, counts.watchedKeyCount == 0, counts.awaitedKeyCount == 0 else {
             throw Failure(description: "keys are watched or awaited without clients")
+        }
+        if let storage = cold?.storage, storage.packed.valueCount != 0 || storage.tiered.valueCount != 0 {
+            throw Failure(description: "cold values are counted without keys")
         }
         let lostByteCount = usedBytes - emptyByteCount
         guard lostByteCount == 0 else { throw Failure(description: "\(lostByteCount) bytes are in use without keys") }

@@ -2,6 +2,7 @@
 // and slots change.
 
 internal import ApusCluster
+internal import ApusColdValues
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -63,9 +64,23 @@ extension CommandRun {
         }
         if work == 11 {
             executor.removeEndedRegistrations()
+            if cold != nil { executor.cooler.tick() }
             _ = executor.evictor.reclaimInIdleTime()
             node.core.forEachIdleWorkspace { _ = $0.collectReturnedBlocks(atMost: 100) }
         }
+    }
+
+    /// Lets the threads of the tier take some steps, late and with faults.
+    func runDisk() {
+        guard let (storage, disk) = cold, let disk else { return }
+        // A failed read of a worker would end the process, so the faults last only for these steps.
+        defer { disk.fault = nil }
+        disk.fault = calls.happens(oneIn: 50) ? calls.choice([.failsReads, .flipsBit]) : nil
+        while !calls.happens(oneIn: 8), storage.fetchNext() {}
+        guard calls.happens(oneIn: 8) else { return }
+        disk.fault = calls.happens(oneIn: 20) ? calls.choice([.failsReads, .failsWrites, .isFull]) : nil
+        storage.tick()
+        _ = storage.work()
     }
 
     // MARK: Settings
@@ -93,6 +108,10 @@ extension CommandRun {
             configuration.freesReplacedLazily = choice(true, false)
             configuration.freesExpiredLazily = choice(true, false)
             configuration.isActiveDefragmentationOn = true
+            if let cold {
+                configuration.cold.compresses = cold.disk == nil || choice(true, false)
+                configuration.cold.freezesAtOnce = true
+            }
             configuration.slowlogLogSlowerThanMicroseconds = choice(-1, 0, 10_000)
             configuration.latencyMonitorThresholdMilliseconds = choice(0, 1)
             configuration.maxMemoryPolicy = choice(.noEviction, .allKeysLRU, .volatileLFU, .allKeysLRM, .volatileTTL)
@@ -139,6 +158,9 @@ extension CommandRun {
     /// Remembers the value of a random key for calls of RESTORE.
     func learnPayload(of keyspace: Keyspace, _ database: Int) {
         guard let entry = keyspace.randomKey(in: database) else { return }
-        calls.payloads.learn(DumpPayload.encode(entry, in: keyspace, compressing: calls.happens(oneIn: 2)))
+        let compresses = calls.happens(oneIn: 2)
+        calls.payloads.learn(
+            keyspace.withValue(of: entry) { DumpPayload.encode($0, in: keyspace, compressing: compresses) }
+        )
     }
 }

@@ -4,6 +4,7 @@
 // and a number of calls repeat a failure.
 
 internal import ApusCluster
+internal import ApusColdValues
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
@@ -26,6 +27,8 @@ public final class CommandRun {
     /// A copy that is built only from the reported changes; nil if this run has none.
     let copy: Copy?
     let isCluster: Bool
+    /// Set in the runs that make each value cold after each command.
+    let cold: (storage: ColdStorage, disk: SimulatedDisk?)?
     var calls: RandomCalls
     var clients: [Client] = []
     /// A slot map for each state of the slot that contains most keys. Empty if the node is not in a cluster.
@@ -55,9 +58,11 @@ public final class CommandRun {
         let randomMode = Int.random(in: 0..<3, using: &random) == 0
         self.isCluster = isCluster ?? randomMode
         node = TestNode(workers: workers ?? randomWorkers, cluster: self.isCluster, seed: random.next())
+        let disk = seed % 6 == 2 ? SimulatedDisk() : nil
+        cold = seed % 3 == 2 ? (node.allowColdValues(on: disk), disk) : nil
         slotMaps = self.isCluster ? SlotState.maps : [:]
         // Only some runs have a copy, because it doubles the work.
-        copy = !self.isCluster && Int.random(in: 0..<4, using: &random) == 0 ? Copy(of: node) : nil
+        copy = !self.isCluster && disk == nil && Int.random(in: 0..<4, using: &random) == 0 ? Copy(of: node) : nil
         // Only some runs use large values, because operations on them are slow.
         let usesLargeValues = Int.random(in: 0..<8, using: &random) == 0
         calls = RandomCalls(
@@ -85,6 +90,7 @@ public final class CommandRun {
                 try takeLateReplies()
             }
             try proceed(calls.number(below: clients.count), willRun)
+            runDisk()
             if callCount >= nextMeasurement {
                 nextMeasurement = callCount + Self.measurementInterval
                 limitMemory()

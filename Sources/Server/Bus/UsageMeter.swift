@@ -1,6 +1,7 @@
 // Measures the memory and the load of the node for the autopilot.
 
 internal import ApusCluster
+internal import ApusColdValues
 internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
@@ -24,7 +25,7 @@ struct UsageMeter {
         }
         var usage = NodeUsage()
         let memory = node.core.figures.total.memory
-        usage.dataBytes = max(0, memory.usedBytes - memory.tableBytes)
+        usage.dataBytes = max(0, memory.usedBytes - memory.tableBytes) + node.coldStorage.savedBytes
         usage.freeBytes = node.core.memory.roomForMoves.map { max(0, $0) }
         usage.load = Int(load.perSecond)
         usage.isMigrating = node.slotMigrations.all.contains { $0.source != nil && !$0.current.isFinal }

@@ -124,7 +124,7 @@ package final class Client: Session {
         case .keys, .postponed(.conditions), .postponed(.pause), .postponed(.lock): true
         case .parts: waitsForConfirmation
         case .forwarded: waitsElsewhere
-        case .postponed(.busy), .longCommand, .stalled, nil: false
+        case .postponed(.busy), .postponed(.disk), .longCommand, .stalled, nil: false
         }
     }
 
@@ -149,7 +149,8 @@ package final class Client: Session {
         case .postponed(.pause): held == nil && !isRouted
         case .parts: waitsForConfirmation || waitsOnlyForQuery
         case .forwarded: waitsElsewhere && held == nil
-        case .postponed(.busy), .postponed(.conditions), .postponed(.lock), .longCommand, .stalled: false
+        case .postponed(.busy), .postponed(.disk), .postponed(.conditions), .postponed(.lock), .longCommand, .stalled:
+            false
         }
     }
 

@@ -2,6 +2,7 @@
 
 internal import ApusArchiver
 internal import ApusCluster
+internal import ApusColdValues
 internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
@@ -57,6 +58,7 @@ extension Node {
 
     /// The node is loading afterwards. A tool that replays a log needs no more than this.
     package func startWorkers() throws(StartFailure) {
+        try coldStorage.start(lifecycle)
         core.memory.noteBase(host.heapByteCount ?? 0, isFirst: true)
         workers[0].executor.withPartitions(core.partitions.all) { storage.beginLoading(workers[0].executor) }
         for worker in workers where !worker.start() { throw StartFailure(lackingThread: "worker-\(worker.index)") }

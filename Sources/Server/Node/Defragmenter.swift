@@ -38,6 +38,9 @@ extension DefragmentationPolicy {
         thresholds = lower...max(lower, configuration.defragmentationThresholdUpper)
         efforts = least...max(least, configuration.defragmentationCycleMax)
         sliceNanoseconds = Int64(configuration.defragmentationCycleMicroseconds) * 1000
+        // A value that becomes cold leaves a hole, and only defragmentation returns that memory to the kernel.
+        guard configuration.cold.isOn, !isOn else { return }
+        (isOn, ignoredBytes, thresholds, efforts) = (true, (2 << 20) / workerCount, 6...15, 5...25)
     }
 }
 

@@ -3,6 +3,7 @@
 
 internal import ApusArchiver
 internal import ApusCluster
+internal import ApusColdValues
 package import ApusConfiguration
 package import ApusEngine
 internal import ApusKeyspace
@@ -194,6 +195,7 @@ extension Node {
 
     private func end() {
         archiver.finish()
+        coldStorage.removeFile()
         storage.incompleteFiles.remove()
         nodesFile?.sync()
         listeners.close()

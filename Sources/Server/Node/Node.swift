@@ -1,6 +1,7 @@
 // The node: its workers, and their shared state besides the keys.
 
 package import ApusArchiver
+package import ApusColdValues
 package import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
@@ -30,6 +31,7 @@ package final class Node: @unchecked Sendable {
     let busListeners: Listeners?
     package let encryption: Encryption
     package let migrationThread: MigrationThread
+    package let coldStorage: ColdStorage
     /// Whether the workers skip their ticks (DEBUG PAUSE-CRON).
     package let areTicksPaused = Atomic<Bool>(false)
     private let storagePollers: (snapshot: Poller, disk: Poller)
@@ -125,6 +127,7 @@ package final class Node: @unchecked Sendable {
             host.nodeDidEnd(failure: failure)
         }
         encryption = Encryption(core, lifecycle, log)
+        coldStorage = try ColdStorage(configuration, lifecycle, log)
         busListeners = cluster.map { Listeners(poller: $0.poller) }
         users = Mutex(UserTable(RuleContext(core.table, configuration)))
         core.conditions.change { $0.isLoading = true }
@@ -145,6 +148,8 @@ package final class Node: @unchecked Sendable {
         for keyspace in executor.call.keyspaces { keyspace.apply(configuration) }
         executor.keyEvents.setKeyEvents(configuration.keyspaceEvents)
         executor.setImportMode(configuration.isImportModeOn)
+        coldStorage.adopt(configuration.cold, memoryLimit: configuration.maxMemory)
+        if coldStorage.hasTier, configuration.maxMemory == 0 { log.warning("tier-dir has no effect without maxmemory") }
         core.hotKeys.adopt(configuration, at: Clock.steadyMilliseconds())
         executor.tracker.limitTracking(to: configuration.trackingTableMaxKeys)
         applyMemoryLimit(configuration, executor)
@@ -158,7 +163,7 @@ package final class Node: @unchecked Sendable {
     /// Applies `maxmemory`. A replica ignores it by default, because the primary decides which keys are evicted.
     func applyMemoryLimit(_ configuration: Configuration, _ executor: Executor) {
         let ignoresLimit = configuration.replicaIgnoresMaxMemory && replication.primary != nil
-        core.memory.setLimit(ignoresLimit ? 0 : configuration.maxMemory)
+        core.memory.setLimit(configuration.maxMemory, isBinding: !ignoresLimit)
         core.memory.queries.setLimit(configuration.queryMemoryLimit, maxMemory: configuration.maxMemory)
         executor.limitDidChange()
     }

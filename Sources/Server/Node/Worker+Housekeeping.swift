@@ -3,6 +3,7 @@
 // unfinished work. Maintenance locks one partition at a time, for a short slice of work.
 
 internal import ApusArchiver
+internal import ApusColdValues
 internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
@@ -65,6 +66,7 @@ extension Worker {
         gateway?.tick()
         executor.writableReplica.expireLocalKeys()
         executor.sweepScripts()
+        if executor.settings.hasColdValues { executor.cooler.tick() }
         if index == 0 {
             // The pause outlasts the next tick, which may be late.
             node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
@@ -132,9 +134,17 @@ extension Worker {
     /// Does unfinished work in an idle turn. Returns whether more can be done at once.
     func doIdleWork() -> Bool {
         let canContinue = !housekeeping.unfinished.isEmpty && continueMaintenance()
-        let isShort = executor.evictor.reclaimInIdleTime()
+        let isShort = executor.settings.hasColdValues && coolValues() || executor.evictor.reclaimInIdleTime()
         if housekeeping.areWorkspacesUnfinished { maintainWorkspaces() }
         return isShort || housekeeping.areWorkspacesUnfinished || canContinue
+    }
+
+    /// Returns whether more can be done at once.
+    private func coolValues() -> Bool {
+        let outcome = executor.cooler.makeRoom()
+        // No message reports when the disk is ready.
+        if outcome == .waiting { housekeeping.nextTime = min(housekeeping.nextTime, executor.now + 1) }
+        return outcome == .working
     }
 
     /// Returns whether more can be done at once.
@@ -215,7 +225,7 @@ extension Worker {
     /// stays while they are long.
     private func measureMemory() {
         let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
-        var counted = core.memory.clientBytes + log.backlog + log.slowReplicas + file
+        var counted = core.memory.coldOverhead + core.memory.clientBytes + log.backlog + log.slowReplicas + file
         for partition in 0..<core.partitions.count {
             let isFree = executor.tryWithPartitions(.only(partition)) {
                 let keyspace = executor.call.keyspace(ofSlot: partition)
@@ -320,6 +330,7 @@ extension Worker {
         let permission = configuration.debugCommandPermission
         // A call that gets the stored property would copy it.
         executor.settings = ExecutionSettings(new, core.ticks)
+        if node.coldStorage.isInUse { executor.cooler.adopt(node.coldStorage) }
         executor.readingRules = node.storage.readingRules(new)
         housekeeping.defragmenter.policy = DefragmentationPolicy(new, workerCount: core.workerCount)
         replyGate.adopt(new)

@@ -214,6 +214,12 @@ extension Storage {
                 failure = error
             }
         }
+        // The file may be larger than the memory.
+        while executor.settings.hasColdValues, !lifecycle.hasEnded, case let outcome = executor.cooler.makeRoom(),
+            outcome.makesRoom
+        {
+            if outcome == .waiting { usleep(200) }
+        }
         loading.withLock { $0.keys.add(tally) }
         if let failure { throw failure }
     }

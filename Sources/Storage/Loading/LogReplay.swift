@@ -4,6 +4,7 @@ internal import ApusCommands
 package import ApusEngine
 internal import ApusPersistence
 package import ApusProtocol
+internal import Glibc
 
 /// Thread: the one that reads the file, which must not be a worker. `run` belongs to the first worker.
 package final class LogReplay: @unchecked Sendable {
@@ -69,7 +70,10 @@ package final class LogReplay: @unchecked Sendable {
                 switch interruption {
                 case .closes: throw .text("\(file): a command was refused")
                 // Another worker has locked the partition, for example to maintain it.
-                case .postponed(.busy): continue
+                case .postponed(.busy) where !executor.settings.hasColdValues: continue
+                case .postponed(.busy), .postponed(.disk):
+                    guard !executor.host.hasEnded else { throw .text("\(file): the node has ended") }
+                    if consumed == 0 { usleep(50) }
                 default: guard consumed > 0 else { throw .text("\(file): a command cannot run while data are loaded") }
                 }
             }

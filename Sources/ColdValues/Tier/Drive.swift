@@ -1,0 +1,120 @@
+// What all segments share: the disk with its pages, the queue of reads, and their counters.
+
+internal import ApusConfiguration
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusSystem
+internal import Glibc
+internal import Synchronization
+
+package struct TierCounters: Sendable {
+    package internal(set) var fetchCount = 0
+    /// The reads for which a worker has stopped.
+    package internal(set) var blockingReadCount = 0
+    package internal(set) var readBytes = 0
+    package internal(set) var writtenBytes = 0
+    package internal(set) var errorCount = 0
+}
+
+/// Thread: any.
+final class Drive: Sendable {
+    let tally = ColdTally()
+    let pages = PageMap()
+    /// The bytes of records that no value needs any more.
+    let deadBytes = Atomic(0)
+    /// Signalled once for each fetch.
+    let fetchSignal = Semaphore()
+    private let disk: any TierDisk
+    private let warn: @Sendable (String) -> Void
+    /// A queue as two stacks.
+    private let fetches = Mutex<(new: [Fetch], old: [Fetch])>(([], []))
+    private let facts = Mutex((counters: TierCounters(), settings: ColdSettings(), fileBytes: 0))
+
+    private static let attemptCount = 3
+
+    init(_ disk: any TierDisk, warn: @escaping @Sendable (String) -> Void) { (self.disk, self.warn) = (disk, warn) }
+
+    var settings: ColdSettings {
+        get { facts.withLock { $0.settings } }
+        set { facts.withLock { $0.settings = newValue } }
+    }
+    var counters: TierCounters { facts.withLock { $0.counters } }
+    /// The size of the file, for which the file system has given its space.
+    var fileBytes: Int { facts.withLock { $0.fileBytes } }
+
+    func count(_ change: (inout TierCounters) -> Void) { facts.withLock { change(&$0.counters) } }
+
+    // MARK: The disk
+
+    func read(_ range: Range<Int>, of extent: Extent) throws(SystemError) -> [UInt8] {
+        guard !range.isEmpty else { return [] }
+        defer { extendLifetime(extent) }
+        var bytes: [UInt8] = []
+        try access { () throws(SystemError) in
+            if settings.failsReads { throw SystemError("debug-tier-read-errors", code: EIO) }
+            for place in extent.places(of: range) { try disk.read(place, appendingTo: &bytes) }
+        }
+        count { $0.readBytes += range.count }
+        return bytes
+    }
+
+    func write(_ bytes: [UInt8], below byteLimit: Int) throws(SystemError) -> Extent {
+        let extent = pages.allocate(bytes.count, below: byteLimit)
+        try access { () throws(SystemError) in
+            var start = 0
+            for place in extent.places(of: bytes.indices) {
+                try bytes.withBytes { bytes throws(SystemError) in
+                    try disk.write(bytes[start..<start + place.count], at: place.lowerBound)
+                }
+                start += place.count
+                facts.withLock { $0.fileBytes = max($0.fileBytes, place.upperBound) }
+            }
+        }
+        count { $0.writtenBytes += bytes.count }
+        return extent
+    }
+
+    private func access(_ body: () throws(SystemError) -> Void) throws(SystemError) {
+        if case let delay = settings.diskDelayMilliseconds, delay > 0 { usleep(UInt32(delay * 1000)) }
+        do { try body() } catch { throw noted(error) }
+    }
+
+    /// Counts an error. The log gets the first, the second, the fourth, and so on.
+    func noted(_ error: SystemError) -> SystemError {
+        let number = facts.withLock { facts in
+            facts.counters.errorCount += 1
+            return facts.counters.errorCount
+        }
+        if number.nonzeroBitCount == 1 { warn("Error number \(number) in tier-dir: \(error)") }
+        return error
+    }
+
+    /// Reads for work that can neither fail nor go on without the value, such as a change of the primary.
+    func orEnd(_ read: () throws(SystemError) -> [UInt8]) -> [UInt8] {
+        for _ in 1..<Self.attemptCount { if let bytes = try? read() { return bytes } }
+        do { return try read() } catch {
+            warn(
+                "A value cannot be read from tier-dir (\(error)). Exiting, so that a replica or the saved files take over."
+            )
+            _exit(1)
+        }
+    }
+
+    // MARK: Fetches
+
+    func begin(_ fetch: Fetch) {
+        count { $0.fetchCount += 1 }
+        fetches.withLock { $0.new.append(fetch) }
+        fetchSignal.signal()
+    }
+
+    /// Returns false if no fetch was waiting.
+    func fetchNext() -> Bool {
+        let fetch = fetches.withLock { queue in
+            if queue.old.isEmpty { queue = (new: queue.old, old: queue.new.reversed()) }
+            return queue.old.popLast()
+        }
+        fetch?.run()
+        return fetch != nil
+    }
+}

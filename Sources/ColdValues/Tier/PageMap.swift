@@ -1,0 +1,86 @@
+// Gives out the pages of the tier's file.
+
+internal import Synchronization
+
+/// Thread: any.
+final class PageMap: Sendable {
+    private struct State {
+        /// Invariant: sorted, and no run touches another one or `end`.
+        var free: [Range<Int>] = []
+        var end = 0
+        var usedCount = 0
+
+        mutating func take(_ count: Int, ofRun index: Int) -> Range<Int> {
+            let taken = free[index].prefix(count)
+            if taken == free[index] { free.remove(at: index) } else { free[index] = free[index].dropFirst(count) }
+            return taken
+        }
+    }
+
+    static let pageByteCount = 4096
+    private let state = Mutex(State())
+
+    static func pageCount(for byteCount: Int) -> Int { (byteCount + pageByteCount - 1) / pageByteCount }
+
+    var usedBytes: Int { state.withLock { $0.usedCount } * Self.pageByteCount }
+
+    /// Returns pages in as few runs as possible. The file grows beyond `byteLimit` only if it has no free page.
+    func allocate(_ byteCount: Int, below byteLimit: Int) -> Extent {
+        let runs = state.withLock { state in
+            var (runs, left): ([Range<Int>], Int) = ([], Self.pageCount(for: byteCount))
+            state.usedCount += left
+            while left > 0 {
+                let mayGrow = state.end + left <= byteLimit / Self.pageByteCount
+                if let index = state.free.firstIndex(where: { $0.count >= left })
+                    ?? (mayGrow ? nil : state.free.indices.max { state.free[$0].count < state.free[$1].count })
+                {
+                    runs.append(state.take(left, ofRun: index))
+                } else {
+                    runs.append(state.end..<state.end + left)
+                    state.end += left
+                }
+                left -= runs[runs.count - 1].count
+            }
+            return runs
+        }
+        return Extent(runs, of: self)
+    }
+
+    fileprivate func free(_ run: Range<Int>) {
+        state.withLock { state in
+            state.usedCount -= run.count
+            var index = state.free.firstIndex { $0.lowerBound > run.lowerBound } ?? state.free.count
+            var (start, end) = (run.lowerBound, run.upperBound)
+            if index < state.free.count, state.free[index].lowerBound == end {
+                end = state.free.remove(at: index).upperBound
+            }
+            if index > 0, state.free[index - 1].upperBound == start {
+                index -= 1
+                start = state.free.remove(at: index).lowerBound
+            }
+            if end == state.end { state.end = start } else { state.free.insert(start..<end, at: index) }
+        }
+    }
+}
+
+/// The pages of one segment. They are free again when the segment and all reads have let go of them.
+final class Extent: Sendable {
+    private let runs: [Range<Int>]
+    private let map: PageMap
+
+    fileprivate init(_ runs: [Range<Int>], of map: PageMap) { (self.runs, self.map) = (runs, map) }
+
+    deinit { runs.forEach(map.free) }
+
+    /// Returns the places in the file that have a range of the segment's bytes.
+    func places(of range: Range<Int>) -> [Range<Int>] {
+        var start = 0
+        return runs.compactMap { run in
+            let (end, shift) = (
+                start + run.count * PageMap.pageByteCount, run.lowerBound * PageMap.pageByteCount - start
+            )
+            let part = range.clamped(to: exchange(&start, with: end)..<end)
+            return part.isEmpty ? nil : part.lowerBound + shift..<part.upperBound + shift
+        }
+    }
+}

@@ -1,0 +1,214 @@
+// Lets a command wait for its values on the disk before it begins, while its worker serves other clients.
+
+internal import ApusCommands
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import Synchronization
+
+/// Thread: the worker's.
+final class Fetcher {
+    /// The values that are loaded for the next requests of one session. They stay in memory until these have run.
+    private final class DiskWait {
+        var fetches: [any ColdFetch] = []
+        let countdown: Countdown
+        /// How often the same request has waited.
+        var attemptCount = 0
+        /// The session's `commandCount` after the last of these requests.
+        var lastCommand: Int64 = 0
+        var hasReadAhead = false
+        var isStale = false
+
+        init(_ countdown: Countdown) { self.countdown = countdown }
+
+        func add(_ fetch: any ColdFetch) {
+            fetches.append(fetch)
+            countdown.left.add(1, ordering: .relaxed)
+            fetch.whenEnded(countdown.step)
+        }
+    }
+
+    /// Resumes a session after its last read. Thread: any.
+    private final class Countdown: Sendable {
+        let left = Atomic(0)
+        private let inbox: Mailbox<Message>
+        private let sessionID: Int64
+
+        init(_ inbox: Mailbox<Message>, _ sessionID: Int64) { (self.inbox, self.sessionID) = (inbox, sessionID) }
+
+        var isRunning: Bool { left.load(ordering: .acquiring) > 0 }
+
+        @Sendable func step() {
+            guard left.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 else { return }
+            inbox.post(.performWithoutKeys { [self] in if !isRunning { $0.resumePostponed(sessionID, for: .disk) } })
+        }
+    }
+
+    @safe private unowned(unsafe) let executor: Executor
+    private let partitions: Partitions
+    private var waits: [Int64: DiskWait] = [:]
+    /// The values of a replaced wait, until the next read-ahead has taken those that are still needed.
+    private var formerFetches: [any ColdFetch] = []
+    private let requests = RequestBatch()
+
+    /// If other clients keep replacing its values, a command reads the rest itself after so many waits.
+    private static let mostAttempts = 8
+    private static let requestsAhead: Int64 = 1024
+    private static let bytesAhead = 1 << 20
+
+    init(_ executor: Executor) { (self.executor, partitions) = (executor, executor.core.partitions) }
+
+    /// The partitions of the work must be locked.
+    func verdict(on work: WorkUnit) -> Verdict {
+        let (call, id) = (executor.call, work.session.id)
+        var needed: [any ColdFetch] = []
+        work.forEachKey(selected: call.database, of: partitions) { key, database in
+            guard call.hold.covers(slot: key.slot),
+                let fetch = fetch(key, in: database, of: call.keyspace(of: key))?.fetch
+            else { return }
+            needed.append(fetch)
+        }
+        guard !needed.isEmpty else { return .run }
+        let former = waits[id]
+        if former?.countdown.isRunning == true { return .postpone(.disk) }
+        let isComplete = needed.allSatisfy(\.hasEnded)
+        if isComplete, executor.origin.respectsMemoryLimit, let failure = needed.lazy.compactMap(\.failure).first {
+            waits[id] = nil
+            return .refuse(CommandRefusal(.failingDisk, "IOERR A value cannot be read from tier-dir: \(failure)"))
+        }
+        guard !isComplete, former?.attemptCount ?? 0 < Self.mostAttempts else {
+            former?.attemptCount = 0
+            withExtendedLifetime(needed) { thawValues(of: work) }
+            return .run
+        }
+        let wait = DiskWait(Countdown(executor.core.inboxes[executor.index], id))
+        needed.forEach(wait.add)
+        (wait.attemptCount, wait.lastCommand) = ((former?.attemptCount ?? 0) + 1, Int64(work.session.commandCount) + 1)
+        formerFetches = former?.fetches ?? []
+        waits[id] = wait
+        return .postpone(.disk)
+    }
+
+    /// The keys that a transaction across shards now reserves stay hot, so that its commit cannot fail or wait.
+    private func thawValues(of work: WorkUnit) {
+        let call = executor.call
+        work.forEachKey(selected: call.database, of: partitions) { key, database in
+            if call.hold.covers(slot: key.slot) { call.keyspace(of: key).thaw(key, in: database) }
+        }
+    }
+
+    private func fetch(_ key: Key, in database: Int, of keyspace: Keyspace) -> (fetch: any ColdFetch, byteCount: Int)? {
+        guard let cold = keyspace.storedEntry(of: key, in: database)?.cold else { return nil }
+        return cold.holder.fetch(cold.body).map { ($0, cold.plainBytes) }
+    }
+
+    // MARK: Reading ahead
+
+    /// - Parameter input: the requests after the one that waits.
+    func readAhead(_ input: Bytes, for session: Session) {
+        defer { formerFetches = [] }
+        guard let wait = waits[session.id], !exchange(&wait.hasReadAhead, with: true) else { return }
+        var (offset, database, bytesLeft) = (0, executor.call.database, Self.bytesAhead)
+        var partial = PartialRequest()
+        let limit = wait.lastCommand + Self.requestsAhead
+        while wait.lastCommand < limit, offset < input.count {
+            let (end, stop) = requests.fill(
+                from: input,
+                at: offset,
+                limits: executor.requestLimits(of: session),
+                partial: &partial
+            )
+            for index in 0..<requests.count where bytesLeft > 0 {
+                wait.lastCommand += 1
+                guard requests[index].count > 0,
+                    let command = executor.table(of: session).command(for: requests[index]),
+                    command.arity.allows(requests[index].count)
+                else { continue }
+                command.forEachKey(in: requests[index], selected: &database, of: partitions, onlyValues: true) {
+                    key,
+                    database in
+                    guard bytesLeft > 0, let (fetch, byteCount) = fetchInAnyPartition(key, in: database) else { return }
+                    wait.add(fetch)
+                    bytesLeft -= byteCount
+                }
+            }
+            guard stop == .more, bytesLeft > 0 else { return }
+            offset = end
+        }
+    }
+
+    private func fetchInAnyPartition(_ key: Key, in database: Int) -> (fetch: any ColdFetch, byteCount: Int)? {
+        if executor.call.hold.covers(slot: key.slot) {
+            return fetch(key, in: database, of: executor.call.keyspace(of: key))
+        }
+        guard
+            let hold = partitions.tryTake(
+                .only(partitions.partition(ofSlot: key.slot)),
+                at: executor.unixNow,
+                spins: true
+            )
+        else { return nil }
+        return hold.withKeyspace(ofSlot: key.slot) { fetch(key, in: database, of: $0) }
+    }
+
+    // MARK: Letting go
+
+    func runDidEnd(of session: Session) {
+        guard !waits.isEmpty, let wait = waits[session.id] else { return }
+        wait.isStale = false
+        if session.commandCount >= wait.lastCommand { waits[session.id] = nil }
+    }
+
+    /// Drops the values of sessions that have not used them for a tick, for example because they were closed.
+    func removeStaleWaits() {
+        formerFetches = []
+        waits = waits.filter { $1.countdown.isRunning || !exchange(&$1.isStale, with: true) }
+    }
+}
+
+extension WorkUnit {
+    /// Visits the declared keys with their databases.
+    ///
+    /// - Parameter onlyValues: whether to skip the commands that read no value.
+    func forEachKey(selected: Int, of partitions: Partitions, onlyValues: Bool = true, _ visit: (Key, Int) -> Void) {
+        var database = selected
+        guard case .part(let part) = kind else {
+            return forEachCommand {
+                $0.forEachKey(in: $1, selected: &database, of: partitions, onlyValues: onlyValues, visit)
+            }
+        }
+        // The keys of a command that runs on another node are copied, whatever it does with them.
+        for (statements, onlyValues) in [(part.statements, onlyValues), (part.remoteStatements, false)] {
+            for statement in statements {
+                database = statement.database
+                statement.command.forEachKey(
+                    in: statement.words.arguments,
+                    selected: &database,
+                    of: partitions,
+                    onlyValues: onlyValues,
+                    visit
+                )
+            }
+        }
+    }
+}
+
+extension Command {
+    /// - Parameter selected: is changed by a call of SELECT.
+    fileprivate func forEachKey(
+        in arguments: Arguments,
+        selected: inout Int,
+        of partitions: Partitions,
+        onlyValues: Bool,
+        _ visit: (Key, Int) -> Void
+    ) {
+        if traits.contains(.selectsDatabase), let number = parseInteger(arguments[1]),
+            (0..<Int64(partitions.databaseCount)).contains(number)
+        {
+            selected = Int(number)
+        }
+        guard !onlyValues || readsValues(arguments) else { return }
+        forEachKey(in: arguments, selected: selected, databaseCount: partitions.databaseCount) {
+            visit(partitions.key(arguments[$0]), $1)
+        }
+    }
+}
