@@ -37,13 +37,16 @@ struct CopyingOptions: ParsableArguments {
     @Flag(help: "Let a cache evict keys to make room. The keys are not compared then.") var allowEvictions = false
     @Flag(help: "Leave out the keys and indexes of modules that Apus cannot load. The plan names them.")
     var skipModuleData = false
+    @Flag(help: "Also replace the function libraries that were loaded or deleted through the gateway.")
+    var replaceFunctions = false
 
     var options: CopyOptions {
         CopyOptions(
             flushes: flush,
             verifies: !noVerify,
             allowsEvictions: allowEvictions,
-            skipsModuleData: skipModuleData
+            skipsModuleData: skipModuleData,
+            replacesFunctions: replaceFunctions
         )
     }
 }

@@ -119,6 +119,17 @@ def test_the_map_shows_a_failover(start, browser):
     browser.wait_for(".findings li", name(primary))
 
 
+def test_the_overview_shows_cold_values(start, browser):
+    node = start_with_web(start, "--tier-dir", "tier", "--debug-cold-values", "yes", cluster=True)
+    join([node])
+    assert (node.call("SET", "key", "value"), node.call("GET", "key")) == ("OK", b"value")
+
+    open_map(browser, [node])
+
+    browser.wait_for(".tile", " hot")
+    browser.wait_for(".tile", "100.0 % of reads")
+
+
 def test_the_overview_shows_the_age_of_the_archive(start, browser, pair, tmp_path):
     open_map(browser, pair)
     assert "Archive" not in browser.texts(".tile span")

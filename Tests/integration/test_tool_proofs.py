@@ -74,6 +74,15 @@ def test_no_key_is_deleted_if_the_cluster_cannot_take_the_data(start, origin, ob
         assert tool.strings(nodes) == values and nodes[0].call("DBSIZE") == len(values)
 
 
+def test_a_shared_library_is_replaced_on_request(start, origin):
+    (node,) = form(start, 1, *SECRET)
+    share_another_library(node)
+
+    run("restore", origin[1], "--node", node, "--replace-functions", "--yes")
+
+    assert node.call("FUNCTION", "LIST", "WITHCODE") == origin[0].call("FUNCTION", "LIST", "WITHCODE")
+
+
 def test_no_key_is_deleted_for_a_type_that_the_cluster_lacks(start):
     source, nodes = start("apus", *QUICK_SYNC), form(start, 1, kind="redis")
     source.call("ARSET", "array", 0, "a")

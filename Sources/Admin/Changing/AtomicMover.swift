@@ -74,7 +74,12 @@ struct AtomicMover {
     }
 
     private func jobs(of node: Survey.Node) throws -> [[String: Reply]] {
-        try cluster.connection(to: node).call(dialect.listing).elements.map(\.fields)
+        do { return try cluster.connection(to: node).call(dialect.listing).elements.map(\.fields) } catch let error
+            as AdminError where error.refusal == .loading
+        {
+            // A source that has given its last slot away follows the target, and loads its data.
+            return []
+        }
     }
 
     private static func name(_ job: [String: Reply]) -> String { (job["name"] ?? job["id"])?.text ?? "" }

@@ -13,11 +13,10 @@ struct RoomCheck {
 
     /// Throws if the slots do not fit. Like a target of Apus, it leaves a fiftieth of the limit free.
     func require(_ slots: SlotSet, of source: Survey.Node, fitOn target: Survey.Node) throws {
-        let memory = try cluster.connection(to: target).info("memory")
+        let memory = try cluster.connection(to: target).info()
         let limit = memory.number("maxmemory")
         guard limit > 0 else { return }
-        let used = memory.number("used_memory") - memory.number("mem_not_counted_for_evict")
-        let (needed, free) = (try byteCount(of: slots, on: source), max(0, limit - limit / 50 - used))
+        let (needed, free) = (try byteCount(of: slots, on: source), max(0, memory.freeByteCount - limit / 50))
         guard needed > free else { return }
         throw AdminError(
             "The slots have stayed on \(source.address), because \(target.address) has too little memory: "

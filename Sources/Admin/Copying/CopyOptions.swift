@@ -11,8 +11,17 @@ package struct CopyOptions: Sendable {
     let allowsEvictions: Bool
     /// Whether to leave out the keys and indexes of modules that Apus cannot load.
     let skipsModuleData: Bool
+    /// Whether libraries that the cluster shares are replaced, too.
+    let replacesFunctions: Bool
 
-    package init(flushes: Bool, verifies: Bool, allowsEvictions: Bool, skipsModuleData: Bool) {
+    package init(
+        flushes: Bool,
+        verifies: Bool,
+        allowsEvictions: Bool,
+        skipsModuleData: Bool,
+        replacesFunctions: Bool = false
+    ) {
+        self.replacesFunctions = replacesFunctions
         self.flushes = flushes
         self.verifies = verifies && !allowsEvictions
         self.allowsEvictions = allowsEvictions

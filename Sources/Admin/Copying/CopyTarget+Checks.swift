@@ -28,9 +28,8 @@ extension CopyTarget {
             let keyBytes = inventory.byteCount(on: owner) + (indexBytes?[owner.id] ?? 0)
             // Tables grow in steps, and the requests wait in buffers.
             let needed = keyBytes + keyBytes / 20 + 2 * inventory.largestPayloadByteCount + min(keyBytes, 1 << 20)
-            let used = owner.info.number("used_memory") - owner.info.number("mem_not_counted_for_evict")
             let freed = min(owner.info.dataByteCount, flushes ? .max : Int(Double(keyBytes) * replacedShare))
-            let room = max(0, limit - used + freed)
+            let room = max(0, owner.info.freeByteCount + freed)
             guard needed <= room else {
                 throw AdminError(
                     "The keys \(hasIndexes ? "and indexes " : "")for \(owner.address) need about \(byteText(needed)), "
@@ -39,7 +38,7 @@ extension CopyTarget {
                 )
             }
             totalRoom = totalRoom.map { $0 + room }
-            isFull = isFull || used > limit
+            isFull = isFull || owner.info.freeByteCount < 0
         }
         let indexTotal = indexBytes?.values.reduce(0, +)
         var text = "The data need about \(byteText(inventory.byteCount + (indexTotal ?? 0)))"

@@ -119,6 +119,19 @@ struct CopyTarget: Sendable {
     /// Loads the libraries before any key is changed, because a name of a function may be taken.
     private func load(_ libraries: Set<[UInt8]>, into survey: Survey) throws {
         guard !libraries.isEmpty else { return }
+        if options.replacesFunctions, let first = survey.owners.first {
+            // A node that shares no libraries refuses this, and keeps those of the next step.
+            for source in libraries {
+                _ = try cluster.connection(to: first).attempt(
+                    "CLUSTER",
+                    "EVERYWHERE",
+                    "FUNCTION",
+                    "LOAD",
+                    "REPLACE",
+                    source
+                )
+            }
+        }
         for owner in survey.owners {
             for source in libraries { try cluster.connection(to: owner).call("FUNCTION", "LOAD", "REPLACE", source) }
         }
@@ -136,7 +149,7 @@ struct CopyTarget: Sendable {
             guard let missing = libraries.map(heading).first(where: { !present.contains($0) }) else { continue }
             throw AdminError(
                 "\(owner.address) has not kept the function library \"\(missing)\". If the cluster shares a library of "
-                    + "that name, change it with CLUSTER EVERYWHERE FUNCTION LOAD REPLACE."
+                    + "that name, pass --replace-functions, or change it with CLUSTER EVERYWHERE FUNCTION LOAD REPLACE."
             )
         }
     }
@@ -147,8 +160,13 @@ func heading(ofLibrary source: [UInt8]) -> String {
 }
 
 extension InfoFields {
-    /// The memory of keys and values.
-    var dataByteCount: Int { max(0, number("used_memory_dataset")) }
+    /// The memory that keys and values need if all are hot.
+    var dataByteCount: Int { max(0, number("used_memory_dataset")) + max(0, number("cold_saved_bytes")) }
+
+    /// The bytes of further keys that fit below `maxmemory`, in memory or as cold values. Negative above the limit.
+    var freeByteCount: Int {
+        number("maxmemory") - number("used_memory") + number("mem_not_counted_for_evict") + number("cold_room_bytes")
+    }
 }
 
 extension Survey {

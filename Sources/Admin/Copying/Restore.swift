@@ -66,6 +66,9 @@ extension RemoteCluster {
             + (expired == 0 ? [] : ["Left out: \(counted(expired, "key")) whose time to live has ended."])
             + target.remarks
         change.remarks += inventory.remarks + userRemarks
+        if !selection.isWhole {
+            change.remarks.append("--match restores only keys, and no indexes, functions or users.")
+        }
         if !selection.isWhole, inventory.keyCount + expired == 0 {
             change.remarks.append("No key of the backup matches.")
         }

@@ -28,12 +28,27 @@ package struct ClusterStatus: Sendable, Encodable {
         package let nodes: [Node]
     }
 
-    /// `ok` if all nodes that answer serve all slots and take writes, else `fail`.
+    /// The sums of all primaries.
+    package struct ColdValues: Encodable, Sendable {
+        package let hotBytes: Int
+        package let packedBytes: Int
+        package let tieredBytes: Int
+        /// The share of reads that have needed the disk, from 0 to 1.
+        package let diskShare: Double
+
+        fileprivate init?(_ owners: [Survey.Node]) {
+            func sum(_ name: String) -> Int { owners.reduce(0) { $0 + $1.info.number(name) } }
+            guard sum("cold_values_enabled") > 0 else { return nil }
+            (hotBytes, packedBytes, tieredBytes) = (sum("hot_bytes"), sum("packed_bytes"), sum("tiered_bytes"))
+            diskShare = Double(sum("tier_reads")) / Double(max(1, sum("tier_reads"), sum("keyspace_hits")))
+        }
+    }
     package struct Archive: Encodable, Sendable {
         /// The age of the newest time that can be restored; nil if a shard does not know it.
         package let ageSeconds: Double?
     }
 
+    /// `ok` if all nodes that answer serve all slots and take writes, else `fail`.
     package let state: String
     package let coveredSlots: Int
     package let keys: Int
@@ -42,6 +57,8 @@ package struct ClusterStatus: Sendable, Encodable {
     package let autopilot: AutopilotReport?
     /// Nil if no primary has an archive.
     package let archive: Archive?
+    /// Nil if no primary packs or tiers values.
+    package let coldValues: ColdValues?
 
     package init(_ examination: Examination) {
         let (survey, refusing) = (examination.survey, examination.refusing)
@@ -52,6 +69,7 @@ package struct ClusterStatus: Sendable, Encodable {
         keys = survey.keyCount
         findings = examination.findings
         autopilot = examination.autopilot
+        coldValues = ColdValues(survey.owners)
         let ages = survey.owners.compactMap {
             $0.info["archive_age_ms"].isEmpty ? nil : Double($0.info.number("archive_age_ms")) / 1000
         }

@@ -134,8 +134,7 @@ struct NodeCheck {
 
     private static func isOutOfMemory(_ info: InfoFields) -> Bool {
         let (limit, policy) = (info.number("maxmemory"), info["maxmemory_policy"])
-        let room = limit - info.number("used_memory") + info.number("mem_not_counted_for_evict")
-        guard FindingKind.isMemoryFull(roomBytes: room, limitBytes: limit) else { return false }
+        guard FindingKind.isMemoryFull(roomBytes: info.freeByteCount, limitBytes: limit) else { return false }
         let databases = info.keyCounts.keys.map { info["db\($0)"] }
         return policy == "noeviction"
             || databases.allSatisfy { policy.hasPrefix("volatile") && $0.split(separator: ",").contains("expires=0") }

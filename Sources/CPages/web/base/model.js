@@ -38,11 +38,12 @@
  *
  * @typedef {[first: number, last: number]} Range
  * @typedef {{state: string, step: string, reason: string}} Autopilot
+ * @typedef {{hotBytes: number, packedBytes: number, tieredBytes: number, diskShare: number}} ColdValues
  * @typedef {{ageSeconds?: number}} Archive The age is that of the newest time that can be restored.
  * @typedef {{kind: string, severity: string, text: string, remedy: string}} Finding
  * @typedef {{slotCount: number, slots: Range[], nodes: Status[]}} ShardStatus
  * @typedef {{state: string, coveredSlots: number, keys: number, shards: ShardStatus[], findings: Finding[],
- *   autopilot?: Autopilot, archive?: Archive}} ClusterStatus
+ *   autopilot?: Autopilot, archive?: Archive, coldValues?: ColdValues}} ClusterStatus
  * @typedef {{status: ClusterStatus, members: Record<string, Details>}} Overview
  *
  * @typedef {Status & Details & {condition: string, tone: string}} Member

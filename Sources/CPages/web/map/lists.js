@@ -13,7 +13,7 @@ const handshakeKinds = ["meet", "ping", "pong"];
 
 /** @param {Cluster} cluster */
 export function tiles(cluster) {
-  const { nodes, shards, keys, findings, archive } = cluster;
+  const { nodes, shards, keys, findings, archive, coldValues } = cluster;
   const sum = (/** @type {"memoryBytes" | "commandsPerSecond" | "clients"} */ name) =>
     nodes.reduce((total, node) => total + node[name], 0);
   const healthyCount = nodes.filter((node) => node.tone === "good").length;
@@ -34,6 +34,15 @@ export function tiles(cluster) {
     tile("Memory", bytes(sum("memoryBytes")), "on all nodes"),
     tile("Commands", `${compact(Math.round(sum("commandsPerSecond")))}/s`, counted(sum("clients"), "client")),
     archive && archiveTile(archive, findings),
+    ...(coldValues ? coldTiles(coldValues) : []),
+  ];
+}
+
+/** @param {import("../base/model.js").ColdValues} values */
+function coldTiles({ hotBytes, packedBytes, tieredBytes, diskShare }) {
+  return [
+    tile("Packed", bytes(packedBytes), `${bytes(hotBytes)} hot`),
+    tile("Tiered", bytes(tieredBytes), `${(100 * diskShare).toFixed(1)} % of reads`),
   ];
 }
 
