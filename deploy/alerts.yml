@@ -150,6 +150,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The archive of {{ $labels.instance }} has a gap. apus archive list shows the times that remain."
+      - alert: ApusTierErrors
+        expr: increase(apus_tier_errors_total{job="apus"}[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of the tier of {{ $labels.instance }} is full or failing. The log gives the error."
       - alert: ApusGatewayTimeouts
         expr: increase(apus_gateway_timeouts_total{job="apus"}[5m]) > 0
         labels: {severity: critical}

@@ -251,6 +251,16 @@ tests:
         eval_time: 3m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
 
+  - name: ApusTierErrors
+    interval: 1m
+    input_series:
+      - {series: 'apus_tier_errors_total{job="apus", instance="bad"}', values: 0 0 1 1}
+      - {series: 'apus_tier_errors_total{job="apus", instance="good"}', values: 2x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusTierErrors", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
   - name: ApusGatewayTimeouts
     interval: 1m
     input_series:

@@ -28,6 +28,7 @@ GUIDES = [
     "replication",
     "persistence",
     "archive",
+    "cold-values",
     "operations",
     "security",
     "scripts",
