@@ -46,6 +46,7 @@ class Server:
             own |= {"archive-url": f"file://{folder}/archive", "archive-interval": 1}
         directives = settings.directives() | own | ({"http-bind": self.host} if settings.kinds else {})
         self._options = [word for name, value in directives.items() for word in (f"--{name}", str(value))]
+        self._options += os.environ.get("APUS_TEST_OPTIONS", "").split()
         self._process: subprocess.Popen[bytes] | None = None
         self._is_killed = False
         self._is_stopped = False

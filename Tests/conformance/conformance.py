@@ -454,7 +454,7 @@ def server_command(workers):
     # These options make Apus behave like Redis 7.0. Other servers do not get them, because Redis 7.0 rejects them.
     like_redis = [
         "--set-max-listpack-entries", "0", "--compatible-version", "7.0", "--hide-user-data-from-log", "no",
-        "--lazyfree-lazy-user-flush", "no",
+        "--lazyfree-lazy-user-flush", "no", *os.environ.get("APUS_TEST_OPTIONS", "").split(),
     ]
     options = like_redis if "apus" in os.path.basename(command[0]) else []
     return command, options + ([f"--{WORKERS_DIRECTIVE}", str(workers)] if workers else [])

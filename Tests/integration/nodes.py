@@ -126,6 +126,8 @@ class Node:
             self.options += ["--cluster-enabled", "yes", "--cluster-node-timeout", "2000"]
             # By default, a primary delays a full synchronization by 5 seconds to wait for more replicas.
             self.options += ["--repl-diskless-sync-delay", "0"]
+        if kind == "apus":
+            self.options += os.environ.get("APUS_TEST_OPTIONS", "").split()
         self.options += [str(option) for option in options]
         self.process = None
 

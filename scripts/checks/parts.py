@@ -68,6 +68,25 @@ UPGRADES = [
     step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade", PYTEST),
 ]
 
+COLD_SAMPLE = "test_all_types.py or test_recorded_answers.py or test_transactions.py"
+COLD_TESTS = f"{COLD_SAMPLE} or test_gateway_transactions.py or differential.py"
+COLD_SUITE = """unit/type/string unit/type/list unit/type/set unit/type/zset unit/type/hash unit/keyspace unit/expire
+    unit/multi unit/scan unit/sort unit/dump unit/bitops unit/bitfield unit/geo unit/hyperloglog unit/scripting"""
+
+
+def cold(kind: str, job: Job, *arguments: str) -> Job:
+    """Returns the job for servers on which each value is `packed` or `tiered` after each command."""
+    command = (*STEPS, "with_cold_values", kind, *job.command[len(STEPS) :], *arguments)
+    return replace(job, name=f"{job.name}-{kind}", command=command)
+
+
+COLD = [
+    *(cold(kind, UNTIMED, "--quick", "-k", COLD_TESTS) for kind in ("packed", "tiered")),
+    *(cold(kind, CONFORMANCE, "--jobs", "4", *COLD_SUITE.split()) for kind in ("packed", "tiered")),
+    cold("tiered", CRASH, "--kills", "50"),
+    cold("tiered", CHAOS),
+]
+
 #: The builds and the tests of each part. Its last test gets the arguments.
 PARTS: dict[str, tuple[list[Job], list[Job]]] = {
     "lint": ([BUILD_REFERENCE], [LINT, REFERENCES]),
@@ -82,13 +101,14 @@ PARTS: dict[str, tuple[list[Job], list[Job]]] = {
     "conformance": ([BUILD_RELEASE], [CONFORMANCE]),
     "libraries": ([BUILD_RELEASE], [LIBRARIES]),
     "install": ([], [INSTALL]),
+    "cold": ([BUILD_RELEASE], COLD),
     "races": ([], [step("races", "races", "data race")]),
     "package": ([], [step("package", "package", "a key was stored")]),
     "upgrade": ([BUILD_RELEASE], UPGRADES),
     "redis-py": ([BUILD_RELEASE], [step("redis-py", "redis_py", "tests pass ")]),
 }
 #: After one of these parts, the other words name further parts.
-WITHOUT_ARGUMENTS = ("lint", "unit", "scheduler", "races", "upgrade")
+WITHOUT_ARGUMENTS = ("lint", "unit", "scheduler", "cold", "races", "upgrade")
 
 
 def jobs_of_part(name: str, arguments: list[str]) -> list[Job]:

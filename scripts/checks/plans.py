@@ -72,6 +72,7 @@ LONG_RUNS = [
     planned(parts.CHAOS_CHECKER, 10, TOOLS),
     planned(parts.BUILD_SIMULATOR, 180, HEADERS, mode=Mode.IDLE),
     planned(parts.UNTIMED, 1080, RELEASE, "--quick"),
+    planned(parts.cold("tiered", parts.UNTIMED, "--quick", "-k", parts.COLD_SAMPLE), 60, RELEASE),
     planned(parts.CHAOS, 100, RELEASE),
     planned(parts.CHAOS_ARCHIVE, 140, RELEASE),
     planned(parts.CHAOS_COPIES, 120, RELEASE),
@@ -88,6 +89,7 @@ LONG_RUNS = [
     planned(replace(parts.CRASH, name="crash-everysec"), 30, RELEASE, "--kills 10 --promises everysec", Mode.ALONE),
     planned(parts.TIMED, 60, RELEASE, "--quick"),
     planned(parts.CONFORMANCE, 120, RELEASE, f"--quick {SUITE_JOBS}"),
+    planned(parts.cold("packed", parts.CONFORMANCE), 30, RELEASE, f"{SUITE_JOBS} unit/keyspace unit/type/hash"),
     planned(GATEWAY_SUITE, 40, RELEASE, f"{SUITE_JOBS} unit/keyspace unit/multi unit/pubsub"),
 ]
 

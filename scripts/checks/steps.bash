@@ -17,6 +17,13 @@ with_debug_build() {
     "$@"
 }
 
+# with_cold_values packed|tiered STEP ... runs a step on servers that make each value cold after each command.
+with_cold_values() {
+    local -A options=([packed]="--value-compression yes" [tiered]="--tier-dir tier --tier-size 1gb")
+    export APUS_TEST_OPTIONS="--debug-cold-values yes ${options[$1]}"
+    "${@:2}"
+}
+
 # call_python FOLDER MODULE FUNCTION
 call_python() { PYTHONPATH=$1:Tests/integration timeout 1200 "$python" -c "import $2; $2.$3()"; }
 

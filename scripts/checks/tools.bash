@@ -26,6 +26,7 @@ install_build_tools() {
 # install_tools PART ...
 install_tools() {
     local part packages
+    [[ " $* " != *" cold "* ]] || set -- "$@" integration conformance chaos
     mapfile -t packages < <(for part in "$@"; do echo "${debian_packages[$part]:-}"; done | xargs -rn 1 | sort -u)
     need_libraries
     need_packages "${packages[@]}"
