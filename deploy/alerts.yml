@@ -55,10 +55,11 @@ groups:
   - name: apus-data
     rules:
       - alert: ApusNearMemoryLimit
-        # A cache that evicts keys is full by design.
+        # A cache that evicts keys is full by design, and so is the memory of a node with cold values.
         expr: >-
           (redis_memory_used_bytes{job="apus"} - redis_mem_not_counted_for_eviction_bytes) / (redis_memory_max_bytes > 0) > 0.9
           and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
+          unless apus_cold_room_bytes > redis_memory_max_bytes / 10
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -93,6 +93,11 @@ tests:
       - {series: 'redis_mem_not_counted_for_eviction_bytes{job="apus", instance="bad"}', values: 0x6}
       - {series: 'redis_memory_max_bytes{job="apus", instance="bad"}', values: 100x6}
       - {series: 'redis_instance_info{job="apus", instance="bad", maxmemory_policy="noeviction"}', values: 1x6}
+      - {series: 'redis_memory_used_bytes{job="apus", instance="tiered"}', values: 95x6}
+      - {series: 'redis_mem_not_counted_for_eviction_bytes{job="apus", instance="tiered"}', values: 0x6}
+      - {series: 'redis_memory_max_bytes{job="apus", instance="tiered"}', values: 100x6}
+      - {series: 'redis_instance_info{job="apus", instance="tiered", maxmemory_policy="noeviction"}', values: 1x6}
+      - {series: 'apus_cold_room_bytes{job="apus", instance="tiered"}', values: 500x6}
       - {series: 'redis_memory_used_bytes{job="apus", instance="cache"}', values: 95x6}
       - {series: 'redis_mem_not_counted_for_eviction_bytes{job="apus", instance="cache"}', values: 0x6}
       - {series: 'redis_memory_max_bytes{job="apus", instance="cache"}', values: 100x6}
