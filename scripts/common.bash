@@ -49,8 +49,22 @@ swift_build() { LD_PRELOAD=libjemalloc.so.2 MALLOC_CONF=thp:always,dirty_decay_m
 build_release() {
     need_swift
     need_libraries
-    if [ -x "$server" ]; then say "building"; else say "building; the first time, this takes some minutes"; fi
-    (cd "$root" && swift_build -c release --product apus)
+    if [ -x "$server" ]; then say "building"; else say "building; this takes about 10 minutes on two cores"; fi
+    (set -o pipefail && cd "$root" && swift_build -c release --product apus | show_progress)
+}
+
+# Adds the time and the number of compiled modules to the output of a build. The package manager's own total keeps growing.
+show_progress() {
+    local line count=0 start=$SECONDS total
+    # The library and the two simulators are no part of the program.
+    total=$(($(find "$root"/Sources/[[:upper:]]* -name '*.swift' -printf '%H\n' | sort -u | wc -l) - 3))
+    while IFS= read -r line; do
+        if [[ $line =~ ^\[.*\]\ Compiling\ Apus([A-Za-z]+) && -d $root/Sources/${BASH_REMATCH[1]} ]]; then
+            count=$((count + 1))
+            line="compiled ${BASH_REMATCH[1]}, module $count of at most $total"
+        fi
+        printf '%2d:%02d %s\n' $(((SECONDS - start) / 60)) $(((SECONDS - start) % 60)) "$line"
+    done
 }
 
 # Creates the virtual environment of $python, with the packages of scripts/requirements.txt.

@@ -20,6 +20,7 @@ from nodes import APUS, ROOT
 
 pytestmark = pytest.mark.apus_only
 GUIDES = [
+    "production",
     "cluster",
     "cluster-tool",
     "gateway",
@@ -124,20 +125,13 @@ def test_the_commands_of_a_guide_work(machine, guide):
         follow(machine, commands, shown)
 
 
-def test_the_cluster_of_the_readme_forms_itself(machine):
-    english, chinese = (STEP.findall((ROOT / name).read_text())[0] for name in ("README.md", "README.zh-CN.md"))
-    assert english == chinese and english[1]
-
-    follow(machine, *english)
-
-
 def test_the_sources_that_the_architecture_names_exist():
     paths = re.findall(r"`(\w+/[\w/+]+\.swift)`", (ROOT / "ARCHITECTURE.md").read_text())
 
     assert paths and [path for path in paths if not (ROOT / "Sources" / path).exists()] == []
 
 
-def test_run_ends_when_all_is_well(machine):
+def test_run_ends_when_all_is_well_and_the_example_of_the_readme_works(machine):
     (machine.folder / "scripts").mkdir()
     built = f"source {ROOT}/scripts/common.bash; root=$PWD; server=apus; build_release() {{ :; }}"
     (machine.folder / "scripts/common.bash").write_text(built)
@@ -149,6 +143,11 @@ def test_run_ends_when_all_is_well(machine):
     client = re.search(r"As one server: (redis-cli -p \d+)", output)[1]
     code, output = machine.run(f"{client} mset a 1 b 2 c 3 && {client} --raw mget a b c")
     assert code == 0 and output.split() == ["OK", "1", "2", "3"], output
+
+    english, chinese = (STEP.findall((ROOT / name).read_text())[1] for name in ("README.md", "README.zh-CN.md"))
+    assert english == chinese and english[1]
+    follow(machine, *english)
+    assert len({machine.run(f"redis-cli -p 7000 get {key}")[1].split()[-1] for key in ("alice", "bob")}) == 2
 
 
 def test_the_server_accepts_the_configuration_in_the_guides(start):
