@@ -65,7 +65,8 @@ INSTALL = step("install", "install_packages", PYTEST)
 UPGRADES = [
     # This commit has the first file formats, and no autopilot.
     step("upgrade-ca323a81", "upgrade_from ca323a81 Tests/upgrade/test_upgrade.py", PYTEST),
-    step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade", PYTEST),
+    step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade -k 'not with_gateway'", PYTEST),
+    step("upgrade-360c19c0", "upgrade_from 360c19c0 Tests/upgrade", PYTEST),
 ]
 
 COLD_SAMPLE = "test_all_types.py or test_recorded_answers.py or test_transactions.py"
