@@ -9,6 +9,12 @@
 static const unsigned char actions_js[] = {
 #embed "web/actions.js"
 };
+static const unsigned char analysis_activity_js[] = {
+#embed "web/analysis/activity.js"
+};
+static const unsigned char analysis_memory_js[] = {
+#embed "web/analysis/memory.js"
+};
 static const unsigned char base_api_js[] = {
 #embed "web/base/api.js"
 };
@@ -20,6 +26,9 @@ static const unsigned char base_format_js[] = {
 };
 static const unsigned char base_journal_js[] = {
 #embed "web/base/journal.js"
+};
+static const unsigned char base_members_js[] = {
+#embed "web/base/members.js"
 };
 static const unsigned char base_model_js[] = {
 #embed "web/base/model.js"
@@ -36,6 +45,9 @@ static const unsigned char base_watch_js[] = {
 static const unsigned char base_widgets_js[] = {
 #embed "web/base/widgets.js"
 };
+static const unsigned char base_words_js[] = {
+#embed "web/base/words.js"
+};
 static const unsigned char commands_consent_js[] = {
 #embed "web/commands/consent.js"
 };
@@ -44,6 +56,9 @@ static const unsigned char commands_help_js[] = {
 };
 static const unsigned char commands_page_js[] = {
 #embed "web/commands/page.js"
+};
+static const unsigned char commands_routing_js[] = {
+#embed "web/commands/routing.js"
 };
 static const unsigned char commands_syntax_js[] = {
 #embed "web/commands/syntax.js"
@@ -60,6 +75,12 @@ static const unsigned char icon_svg[] = {
 static const unsigned char index_html[] = {
 #embed "web/index.html"
 };
+static const unsigned char keys_details_js[] = {
+#embed "web/keys/details.js"
+};
+static const unsigned char keys_editor_js[] = {
+#embed "web/keys/editor.js"
+};
 static const unsigned char keys_indexes_js[] = {
 #embed "web/keys/indexes.js"
 };
@@ -72,8 +93,17 @@ static const unsigned char keys_readers_js[] = {
 static const unsigned char keys_scan_js[] = {
 #embed "web/keys/scan.js"
 };
+static const unsigned char keys_search_js[] = {
+#embed "web/keys/search.js"
+};
+static const unsigned char keys_types_js[] = {
+#embed "web/keys/types.js"
+};
 static const unsigned char keys_value_js[] = {
 #embed "web/keys/value.js"
+};
+static const unsigned char keys_writers_js[] = {
+#embed "web/keys/writers.js"
 };
 static const unsigned char login_js[] = {
 #embed "web/login.js"
@@ -129,28 +159,38 @@ static const struct {
     size_t count;
 } pages[] = {
     PAGE("/actions.js", actions_js),
+    PAGE("/analysis/activity.js", analysis_activity_js),
+    PAGE("/analysis/memory.js", analysis_memory_js),
     PAGE("/base/api.js", base_api_js),
     PAGE("/base/dom.js", base_dom_js),
     PAGE("/base/format.js", base_format_js),
     PAGE("/base/journal.js", base_journal_js),
+    PAGE("/base/members.js", base_members_js),
     PAGE("/base/model.js", base_model_js),
     PAGE("/base/repeat.js", base_repeat_js),
     PAGE("/base/standalone.js", base_standalone_js),
     PAGE("/base/watch.js", base_watch_js),
     PAGE("/base/widgets.js", base_widgets_js),
+    PAGE("/base/words.js", base_words_js),
     PAGE("/commands/consent.js", commands_consent_js),
     PAGE("/commands/help.js", commands_help_js),
     PAGE("/commands/page.js", commands_page_js),
+    PAGE("/commands/routing.js", commands_routing_js),
     PAGE("/commands/syntax.js", commands_syntax_js),
     PAGE("/console.css", console_css),
     PAGE("/console.js", console_js),
     PAGE("/icon.svg", icon_svg),
     PAGE("/index.html", index_html),
+    PAGE("/keys/details.js", keys_details_js),
+    PAGE("/keys/editor.js", keys_editor_js),
     PAGE("/keys/indexes.js", keys_indexes_js),
     PAGE("/keys/page.js", keys_page_js),
     PAGE("/keys/readers.js", keys_readers_js),
     PAGE("/keys/scan.js", keys_scan_js),
+    PAGE("/keys/search.js", keys_search_js),
+    PAGE("/keys/types.js", keys_types_js),
     PAGE("/keys/value.js", keys_value_js),
+    PAGE("/keys/writers.js", keys_writers_js),
     PAGE("/login.js", login_js),
     PAGE("/map/activity.js", map_activity_js),
     PAGE("/map/figures.js", map_figures_js),

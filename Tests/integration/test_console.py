@@ -514,13 +514,14 @@ def test_the_rate_of_a_replica_leaves_out_replication(start, browser):
     assert shown_rate(replica) == 0
 
 
-@pytest.mark.parametrize("page", ["", "node", "keys", "commands"])
+@pytest.mark.parametrize("page", ["", "node", "keys", "memory", "activity", "commands"])
 def test_a_page_fits_a_phone(pair, browser, page):
     pair[0].call("SET", "{b}" + "long" * 40, 1)
     screen = {"width": 360, "height": 1500, "deviceScaleFactor": 1, "mobile": False}
     browser.send("/goog/cdp/execute", cmd="Emulation.setDeviceMetricsOverride", params=screen)
     browser.open(f"{pair[0].web.url}/#/{page}/{pair[0].id}")
-    browser.wait_for({"": ".findings li", "node": ".chart", "keys": ".keys small", "commands": ".help *"}[page])
+    contents = {"": ".findings li", "node": ".chart", "keys": ".keys small", "commands": ".help *"}
+    browser.wait_for(contents.get(page, ".rankings"))
 
     edges = (
         "[...document.querySelectorAll('.card, header *, .bar *, form *')].map((e) => e.getBoundingClientRect().right)"

@@ -1,5 +1,7 @@
 // Starts the console: logs in, draws the header, and shows the page that the address names.
 
+import { activityPage } from "./analysis/activity.js";
+import { memoryPage } from "./analysis/memory.js";
 import { call, logIn, sessionEvents, Silence } from "./base/api.js";
 import { html, update } from "./base/dom.js";
 import { Watch } from "./base/watch.js";
@@ -48,6 +50,8 @@ function show(watch) {
   const pages = new Map([
     ["node", () => nodePage(watch, id, signal)],
     ["keys", () => keysPage(watch, signal)],
+    ["memory", () => memoryPage(watch.session, signal)],
+    ["activity", () => activityPage(watch.session)],
     ["commands", () => commandsPage(watch, signal)],
   ]);
   const notice = html("div");
@@ -84,6 +88,8 @@ function drawHeader(session, current) {
   const links = [
     ["", session.isCluster ? "Map" : "Server"],
     ["keys", "Keys"],
+    ["memory", "Memory"],
+    ["activity", "Activity"],
     ["commands", "Commands"],
   ];
   document.title = `Apus · ${session.address}`;

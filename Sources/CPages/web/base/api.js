@@ -1,5 +1,7 @@
 // Calls the node that has served the page.
 
+import { text } from "./format.js";
+
 /**
  * A string, or the bytes of one that is not UTF-8.
  * @typedef {string | {base64: string}} Word
@@ -34,10 +36,10 @@ export async function call(name, fields = {}, signal = undefined) {
   }).catch(() => Promise.reject(new Silence()));
   // The node's own errors are plain text, so this page is that of a proxy.
   if (response.status > 501 && response.headers.get("Content-Type")?.includes("html")) throw new Silence();
-  const text = await response.text();
-  if (response.ok) return JSON.parse(text, keepLargeInteger);
+  const body = await response.text();
+  if (response.ok) return JSON.parse(body, keepLargeInteger);
   if (response.status === 401 && !["login", "session"].includes(name)) sessionEvents.dispatchEvent(new Event("ended"));
-  throw new Error(text.trim());
+  throw new Error(body.trim());
 }
 
 /**
@@ -70,13 +72,12 @@ export async function ask(command, place = {}) {
 }
 
 /**
- * Returns the ids of the nodes that own slots.
- * @returns {Promise<string[]>}
+ * @param {Word} reply to CLIENT LIST
+ * @returns {Record<string, string>[]}
  */
-export async function primaries() {
-  /** @type {[number, number, [string, number, string]][]} */
-  const ranges = await ask(["CLUSTER", "SLOTS"]);
-  return [...new Set(ranges.map(([, , [, , id]]) => id))];
+export function clients(reply) {
+  const lines = text(reply).split("\n").filter(Boolean);
+  return lines.map((line) => Object.fromEntries(line.split(" ").map((field) => field.split(/=(.*)/))));
 }
 
 /**

@@ -24,6 +24,13 @@ export const microseconds = (number) => scaled(number, 1000, ["µs", "ms", "s"])
 /** @param {number} milliseconds since 1970 */
 export const time = (milliseconds) => new Date(milliseconds).toLocaleTimeString("en-GB");
 
+/** @param {number} milliseconds since 1970 */
+export function date(milliseconds) {
+  const moment = new Date(milliseconds);
+  // The Swedish format is that of ISO 8601.
+  return Number.isNaN(moment.getTime()) ? String(milliseconds) : moment.toLocaleString("sv");
+}
+
 /** @param {number} seconds */
 export function duration(seconds) {
   const units = Object.entries({ d: 86400, h: 3600, min: 60 });
@@ -44,6 +51,16 @@ export const shortened = (text, length) => (text.length > length ? `${text.slice
 export function text(word) {
   const decoded = typeof word === "string" ? word : decode(atob(word.base64));
   return decoded.replace(/[^\t\n\r -~\xa0-\uffff]/g, escape);
+}
+
+/**
+ * Writes any reply on one line.
+ * @param {any} reply
+ * @returns {string}
+ */
+export function flattened(reply) {
+  if (Array.isArray(reply)) return reply.map(flattened).join(reply.some(Array.isArray) ? ", " : " ");
+  return text(reply?.base64 ? reply : String(reply ?? ""));
 }
 
 /** @param {string} characters One for each byte. */

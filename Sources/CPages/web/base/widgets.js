@@ -1,6 +1,7 @@
 // The parts that several pages have.
 
 import { html } from "./dom.js";
+import { flattened, shortened, text } from "./format.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 
@@ -134,4 +135,63 @@ export function form(submit, ...children) {
     submit();
   };
   return html("form", { onsubmit }, ...children);
+}
+
+/**
+ * Shows the beginning of a string from the server.
+ * @param {import("./api.js").Word} word
+ */
+export const cell = (word, length = 300) => code(shortened(text(word), length));
+
+/**
+ * @param {Child} title
+ * @param {Child[]} content
+ */
+export const section = (title, ...content) => html("section", {}, html("h3", {}, title), ...content);
+
+/**
+ * Shows a name such as `chunkSize` as "chunk size", and leaves out empty values.
+ * @param {[name: string, reply: any][]} figures
+ */
+export function figureList(figures) {
+  const items = figures.map(([name, reply]) => {
+    const label = name.replace(/([a-z])(?:_|-|(?=[A-Z]))/g, "$1 ").toLowerCase();
+    const value = flattened(reply);
+    return value && html("div", {}, html("dt", {}, label), html("dd", {}, cell(value)));
+  });
+  return html("dl", {}, items);
+}
+
+/**
+ * @param {string} title
+ * @param {string[]} headings
+ * @param {Child[][]} rows
+ * @param {string} absence
+ */
+export function ranking(title, headings, rows, absence) {
+  return card(title, null, rows.length > 0 ? table(headings, rows) : empty(absence));
+}
+
+/** @param {string[]} failures of the nodes that a result lacks */
+export const gaps = (failures) =>
+  failures.length > 0 && problem(["This result is incomplete.", ...failures].join("\n"));
+
+/** @type {WeakMap<Element, Promise<unknown>>} */
+const latestLoads = new WeakMap();
+
+/**
+ * Fills `element` with the result of `read`, or with its error, unless a later load has begun.
+ * @param {Element} element
+ * @param {() => Promise<import("./dom.js").Leaf[]>} read
+ * @param {HTMLButtonElement} [trigger] is disabled meanwhile
+ */
+export async function load(element, read, trigger) {
+  const reading = read().catch((error) => [problem(error)]);
+  latestLoads.set(element, reading);
+  trigger?.toggleAttribute("disabled", true);
+  if (trigger || !element.firstChild) element.replaceChildren(empty("Reading…"));
+  const content = await reading;
+  if (latestLoads.get(element) !== reading) return;
+  element.replaceChildren(...html("div", {}, content).childNodes);
+  trigger?.toggleAttribute("disabled", false);
 }

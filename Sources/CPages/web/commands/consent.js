@@ -17,21 +17,24 @@ const dangers = [
   [/^cluster failover (force|takeover) /, "may lose the last writes"],
   [/^debug /, "may stop the server or delete its keys"],
 ];
+/**
+ * These ask only before they reach several nodes.
+ * @type {[RegExp, string][]}
+ */
+const clusterDangers = [
+  [/^config set /, "replaces a setting on each node"],
+  [/^acl setuser /, "changes a user on each node"],
+];
 
 /**
  * Returns what the command may destroy; undefined if it needs no question.
  * @param {import("../base/api.js").Word[]} words
+ * @param {boolean} reachesSeveral
  */
-export function danger(words) {
+export function danger(words, reachesSeveral) {
   const line = `${words.slice(0, 4).map(text).join(" ")} `.toLowerCase().replace(/^cluster everywhere /, "");
-  return dangers.find(([pattern]) => pattern.test(line))?.[1];
+  return [...dangers, ...(reachesSeveral ? clusterDangers : [])].find(([pattern]) => pattern.test(line))?.[1];
 }
-
-/**
- * Whether the command is usually meant for the whole cluster, although it reaches one shard.
- * @param {import("../base/api.js").Word[]} words
- */
-export const concernsAllShards = (words) => /^(flushall|flushdb|swapdb|function|script)$/i.test(text(words[0]));
 
 /**
  * Returns the chosen target; undefined if the operator declines. Cancel has the focus.

@@ -1,18 +1,18 @@
 // Runs the commands that the operator types.
 
-import { primaries, run } from "../base/api.js";
+import { run } from "../base/api.js";
 import { html, update } from "../base/dom.js";
 import { shortened, text } from "../base/format.js";
-import { card, form, labelled, problem, select } from "../base/widgets.js";
-import { askFirst, concernsAllShards, danger } from "./consent.js";
+import { card, form, gaps, labelled, problem, select } from "../base/widgets.js";
+import { askFirst, danger } from "./consent.js";
 import { help, loadManual } from "./help.js";
+import { groups, route, runByKeys, runMerged } from "./routing.js";
 import { spell, split } from "./syntax.js";
 
 /** Each command gets a new connection, so these would only seem to work. */
 const needsConnection = /^(multi|exec|discard|watch|select|auth|hello|monitor|[ps]?subscribe)$/i;
 const greatestReplyLength = 200_000;
 const greatestEntryCount = 500;
-const allPrimaries = "primaries";
 
 /**
  * @param {import("../base/watch.js").Watch} watch
@@ -20,8 +20,8 @@ const allPrimaries = "primaries";
  */
 export function commandsPage(watch, signal) {
   const node = select("node", [
-    ["", "the owner of the key"],
-    [allPrimaries, "all primaries"],
+    ["", "the whole cluster"],
+    ...[...groups.keys()].map((label) => /** @type {[string, string]} */ ([label, label])),
   ]);
   // A choice is never changed or removed, so that no command goes to another node than the one that was chosen.
   watch.observe(signal, () => {
@@ -51,16 +51,10 @@ export function commandsPage(watch, signal) {
     if (!typed) return;
     position = history.push(typed);
     line.value = "";
-    const place = { database: Number(database.value) };
     try {
       const words = split(typed);
       if (needsConnection.test(text(words[0]))) throw new Error("This needs a lasting connection. Use redis-cli.");
-      const effect = danger(words);
-      const target = effect ? await askFirst(typed, effect, choices(words)) : node.value;
-      if (target === undefined) return;
-      const ids = target === allPrimaries ? await primaries() : [target];
-      if (ids.length === 0) throw new Error("No node owns slots.");
-      for (const id of ids) await send(typed, words, { ...place, node: id || undefined });
+      await dispatch(typed, words, Number(database.value));
     } catch (error) {
       record(typed, "").result.replaceWith(problem(error));
     }
@@ -68,32 +62,55 @@ export function commandsPage(watch, signal) {
   }
 
   /**
-   * The targets that the question offers. A command without a key runs on the node of the console.
+   * @param {string} typed
    * @param {import("../base/api.js").Word[]} words
+   * @param {number} database
+   */
+  async function dispatch(typed, words, database) {
+    const isRouted = watch.session.isCluster && !node.value;
+    const { group, merge } = route(words);
+    const usual = isRouted ? (group ?? "") : node.value;
+    const effect = danger(words, groups.has(usual));
+    const target = effect ? await askFirst(typed, effect, choices(usual)) : usual;
+    if (target === undefined) return;
+    if (isRouted && !target) return show(typed, "", runByKeys(words, database));
+    const chosen = { id: target || undefined, address: target && watch.journal.name(target) };
+    const targets = (await groups.get(target)?.(watch.session)) ?? [chosen];
+    if (isRouted && merge) return show(typed, target, runMerged(words, database, targets, merge));
+    for (const { id, address } of targets) {
+      const running = run([words], { node: id, database });
+      const outcome = running.then(({ address, replies }) => ({ source: address, reply: replies[0] }));
+      await show(typed, address, outcome);
+    }
+  }
+
+  /**
+   * The targets that the question offers. The empty one is the node of the console.
+   * @param {string} usual
    * @returns {[string, string][]}
    */
-  function choices(words) {
-    const { isCluster, address } = watch.session;
+  function choices(usual) {
     if (node.value) return [[node.value, node.selectedOptions[0].text]];
-    if (!isCluster || !concernsAllShards(words)) return [["", address]];
+    if (!usual) return [["", watch.session.address]];
     return [
-      ["", `${address} only`],
-      [allPrimaries, "all primaries"],
+      ["", `${watch.session.address} only`],
+      [usual, usual],
     ];
   }
 
   /**
    * @param {string} typed
-   * @param {import("../base/api.js").Word[]} words
-   * @param {import("../base/api.js").Place} place
+   * @param {string} address is shown until the outcome is known
+   * @param {Promise<import("./routing.js").Outcome>} outcome
    */
-  async function send(typed, words, place) {
-    const { source, result } = record(typed, watch.journal.name(place.node));
+  async function show(typed, address, outcome) {
+    const { source, result } = record(typed, address);
     try {
-      const { address, replies } = await run([words], place);
-      update(source, address);
-      update(result, shortened(spell(replies[0]), greatestReplyLength));
-      result.classList.toggle("bad", Boolean(replies[0]?.error));
+      const { source: name, reply, failures = [] } = await outcome;
+      update(source, name);
+      update(result, reply !== undefined && shortened(spell(reply), greatestReplyLength));
+      result.classList.toggle("bad", Boolean(reply?.error));
+      result.after(gaps(failures) || "");
     } catch (error) {
       result.replaceWith(problem(error));
     }

@@ -1,10 +1,10 @@
 // Lists the search indexes, with their documents and the progress of their scan.
 
-import { ask, fields, run } from "../base/api.js";
+import { ask, fields, run, Silence } from "../base/api.js";
 import { html, update } from "../base/dom.js";
 import { count, shortened, text } from "../base/format.js";
 import { repeat } from "../base/repeat.js";
-import { badge, card, code, empty, problem, table } from "../base/widgets.js";
+import { badge, button, card, empty, problem, table } from "../base/widgets.js";
 
 /** @typedef {import("../base/api.js").Word} Word */
 
@@ -13,11 +13,13 @@ const greatestRowCount = 100;
 /**
  * The element is hidden if there is no index, or if the user may not read them.
  * @param {AbortSignal} signal
+ * @param {(name: Word) => void} open
  */
-export function indexList(signal) {
+export function indexList(signal, open) {
   const element = html("div", { class: "indexes", hidden: true });
   // Each refused command adds to the ACL log, so the first refusal ends the polling.
   let isRefused = false;
+  const link = (/** @type {Word} */ name) => button(shortened(text(name), 200), () => open(name), { class: "link" });
 
   async function read() {
     /** @type {Word[]} */
@@ -30,7 +32,7 @@ export function indexList(signal) {
       [],
       table(
         ["Index", "State", "#Documents", "#Failures"],
-        replies.map((reply, position) => [code(shortened(text(names[position]), 200)), ...figures(reply)]),
+        replies.map((reply, position) => [link(names[position]), ...figures(reply)]),
       ),
       names.length > replies.length && empty(`${count(names.length - replies.length)} more are left out.`),
     );
@@ -43,7 +45,7 @@ export function indexList(signal) {
       if (isRefused) return;
       const content = await read().catch((error) => {
         isRefused = error.message.startsWith("NOPERM");
-        return undefined;
+        return !isRefused && !(error instanceof Silence) && problem(`The indexes are unknown. ${error.message}`);
       });
       element.hidden = !content;
       update(element, content);

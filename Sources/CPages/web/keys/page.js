@@ -4,8 +4,9 @@ import { html, update } from "../base/dom.js";
 import { bytes, counted, duration, shortened, text } from "../base/format.js";
 import { button, card, empty, form, labelled, problem, select } from "../base/widgets.js";
 import { indexList } from "./indexes.js";
-import { readers } from "./readers.js";
 import { KeyScan } from "./scan.js";
+import { indexView } from "./search.js";
+import { typeName, types } from "./types.js";
 import { valueView } from "./value.js";
 
 /**
@@ -22,7 +23,7 @@ export function keysPage(watch, signal) {
   });
   const type = select("type", [
     ["", "any"],
-    ...Object.keys(readers).map((name) => /** @type {[string, string]} */ ([name, name])),
+    ...Object.keys(types).map((name) => /** @type {[string, string]} */ ([name, typeName(name)])),
   ]);
   const database = html("input", { name: "database", type: "number", min: 0, value: 0 });
   const [list, status] = [html("ul", { class: "keys" }), html("div", { class: "tools", "aria-live": "polite" })];
@@ -32,7 +33,7 @@ export function keysPage(watch, signal) {
 
   function search() {
     const options = ["MATCH", pattern.value || "*", ...(type.value ? ["TYPE", type.value] : [])];
-    scan = new KeyScan(watch.session.isCluster, Number(database.value), options);
+    scan = new KeyScan(watch.session, Number(database.value), options);
     list.replaceChildren();
     more(scan);
   }
@@ -51,7 +52,7 @@ export function keysPage(watch, signal) {
         html("p", { class: "remark" }, found),
         !asked.isComplete && button("More", () => more(asked)),
         asked.failures.length > 0 &&
-          problem(`The keys of ${counted(asked.failures.length, "shard")} are unknown. ${asked.failures[0]}`),
+          problem(`The keys of ${counted(asked.failures.length, "shard")} are unknown.\n${asked.failures.join("\n")}`),
       );
     } catch (error) {
       if (asked === scan) update(status, problem(error));
@@ -62,16 +63,20 @@ export function keysPage(watch, signal) {
    * @param {import("./scan.js").Found} found
    * @param {number} number of its database
    */
-  function entry({ key, type, memoryBytes, seconds }, number) {
-    const choice = button(shortened(text(key), 200) || "(empty name)", () => {
-      list.querySelector("[aria-current]")?.removeAttribute("aria-current");
+  function entry(found, number) {
+    const facts = html("small", {}, summary(found));
+    const choice = button(shortened(text(found.key), 200) || "(empty name)", () => {
+      show(valueView(found.key, number, (latest) => update(facts, summary(latest))));
       choice.setAttribute("aria-current", "true");
-      value.replaceChildren(...valueView(key, number));
-      value.scrollIntoView({ block: "nearest" });
     });
-    const expiry = seconds !== undefined && (seconds < 0 ? "no expiry" : `expires in ${duration(Number(seconds))}`);
-    const facts = type === "none" ? ["deleted"] : [type, memoryBytes && bytes(memoryBytes), expiry];
-    return html("li", {}, choice, html("small", {}, facts.filter(Boolean).join(" · ")));
+    return html("li", {}, choice, facts);
+  }
+
+  /** @param {HTMLElement} view */
+  function show(view) {
+    list.querySelector("[aria-current]")?.removeAttribute("aria-current");
+    value.replaceChildren(view);
+    value.scrollIntoView({ block: "nearest" });
   }
 
   search();
@@ -86,9 +91,16 @@ export function keysPage(watch, signal) {
     html(
       "div",
       { class: "stack" },
-      indexList(signal),
+      indexList(signal, (name) => show(indexView(name))),
       html("section", { class: "card query" }, query),
       html("div", { class: "browser" }, card("Keys", status, list), value),
     ),
   ];
+}
+
+/** @param {import("./scan.js").Found} found */
+function summary({ type = "", memoryBytes, seconds }) {
+  if (type === "none") return "deleted";
+  const expiry = seconds !== undefined && (seconds < 0 ? "no expiry" : `expires in ${duration(Number(seconds))}`);
+  return [typeName(type), memoryBytes && bytes(memoryBytes), expiry].filter(Boolean).join(" · ");
 }

@@ -1,28 +1,30 @@
 // Reads a value of each type, one page at a time.
 
-import { pairs } from "../base/api.js";
-import { text } from "../base/format.js";
+import { fields, pairs } from "../base/api.js";
+import { date, text } from "../base/format.js";
 
 /** @typedef {import("../base/api.js").Word} Word */
 /**
  * @typedef {object} Reader
  * @property {string | string[]} length the command that returns the size of the value
+ * @property {(reply: any) => number} [lengthIn] finds the size in a reply that is not a number
  * @property {string} unit
  * @property {string[]} headings none if the page is one text
  * @property {string} start the cursor of the first page
  * @property {(key: Word, cursor: string, length: number) => Word[]} command
- * @property {(reply: any, cursor: string, length: number) => {rows: string[][], next?: string}} page
+ * @property {(reply: any, cursor: string, length: number) => {rows: Word[][], next?: string}} page
  */
 
 const rowCount = 100;
 const byteCount = 16384;
 const documentByteCount = 100_000;
+export const jsonLayout = ["INDENT", "  ", "NEWLINE", "\n", "SPACE", " "];
 
 /**
  * Reads a value by positions.
  * @param {string} name
  * @param {number} step
- * @param {(reply: any, start: number) => string[][]} rows
+ * @param {(reply: any, start: number) => Word[][]} rows
  * @param {string[]} options
  * @returns {Pick<Reader, "start" | "command" | "page">}
  */
@@ -43,7 +45,7 @@ const byRange = (name, step, rows, ...options) => ({
 const byScan = (name, rows) => ({
   start: "0",
   command: (key, cursor) => [name, key, cursor, "COUNT", String(rowCount)],
-  page: ([next, found]) => ({ rows: rows(found).map((row) => row.map(text)), next: next === "0" ? undefined : next }),
+  page: ([next, found]) => ({ rows: rows(found), next: next === "0" ? undefined : next }),
 });
 
 /** @type {Record<string, Reader>} */
@@ -52,14 +54,14 @@ export const readers = {
     length: "STRLEN",
     unit: "byte",
     headings: [],
-    ...byRange("GETRANGE", byteCount, (reply) => [[text(reply)]]),
+    ...byRange("GETRANGE", byteCount, (reply) => [[reply]]),
   },
   list: {
     length: "LLEN",
     unit: "element",
     headings: ["#Index", "Element"],
     ...byRange("LRANGE", rowCount, (/** @type {Word[]} */ reply, start) =>
-      reply.map((word, index) => [String(start + index), text(word)]),
+      reply.map((word, index) => [String(start + index), word]),
     ),
   },
   hash: { length: "HLEN", unit: "field", headings: ["Field", "Value"], ...byScan("HSCAN", pairs) },
@@ -73,7 +75,7 @@ export const readers = {
     length: "ZCARD",
     unit: "member",
     headings: ["Member", "#Score"],
-    ...byRange("ZRANGE", rowCount, (reply) => pairs(reply).map((row) => row.map(text)), "WITHSCORES"),
+    ...byRange("ZRANGE", rowCount, pairs, "WITHSCORES"),
   },
   array: {
     length: "ARCOUNT",
@@ -82,7 +84,7 @@ export const readers = {
     start: "0",
     command: (key, cursor) => ["ARSCAN", key, cursor, "18446744073709551614", "LIMIT", String(rowCount + 1)],
     page: (/** @type {[number | string, Word][]} */ found) => ({
-      rows: found.slice(0, rowCount).map(([index, value]) => [String(index), text(value)]),
+      rows: found.slice(0, rowCount).map(([index, value]) => [String(index), value]),
       next: found[rowCount]?.[0].toString(),
     }),
   },
@@ -98,7 +100,7 @@ export const readers = {
       return ["VRANGE", key, first, "+", String(rowCount + 1)];
     },
     page: (/** @type {Word[]} */ names) => ({
-      rows: names.slice(0, rowCount).map((name) => [text(name)]),
+      rows: names.slice(0, rowCount).map((name) => [name]),
       next: names.length > rowCount ? JSON.stringify(names[rowCount]) : undefined,
     }),
   },
@@ -110,10 +112,10 @@ export const readers = {
     // Of a large document, only the type is read.
     command(key, _, length) {
       if (length > documentByteCount) return ["JSON.TYPE", key];
-      return ["JSON.GET", key, "INDENT", "  ", "NEWLINE", "\n", "SPACE", " "];
+      return ["JSON.GET", key, ...jsonLayout];
     },
     page(reply, _, length) {
-      if (length <= documentByteCount) return { rows: [[text(reply)]] };
+      if (length <= documentByteCount) return { rows: [[reply]] };
       return { rows: [[`This ${text(reply)} is too large to show. Use JSON.GET with a path.`]] };
     },
   },
@@ -127,8 +129,20 @@ export const readers = {
     page(reply, cursor, length) {
       const end = Number(cursor) + rowCount;
       const rows = pairs(reply ?? []).slice(Number(cursor));
-      return { rows: rows.map((row) => row.map(text)), next: end < length ? String(end) : undefined };
+      return { rows, next: end < length ? String(end) : undefined };
     },
+  },
+  "TSDB-TYPE": {
+    length: "TS.INFO",
+    lengthIn: (reply) => fields(reply).totalSamples,
+    unit: "sample",
+    headings: ["Time", "#Timestamp", "#Value"],
+    start: "+",
+    command: (key, cursor) => ["TS.REVRANGE", key, "-", cursor, "COUNT", String(rowCount + 1)],
+    page: (/** @type {[number, string][]} */ samples) => ({
+      rows: samples.slice(0, rowCount).map(([time, value]) => [date(Number(time)), String(time), value]),
+      next: samples[rowCount]?.[0].toString(),
+    }),
   },
   stream: {
     length: "XLEN",

@@ -2,68 +2,90 @@
 
 import { ask } from "../base/api.js";
 import { html } from "../base/dom.js";
-import { bytes, counted, duration, shortened, text } from "../base/format.js";
-import { badge, button, code, empty, problem, table } from "../base/widgets.js";
+import { bytes, counted, duration, text } from "../base/format.js";
+import { badge, button, cell, empty, load, problem, table } from "../base/widgets.js";
+import { Editor } from "./editor.js";
 import { readers } from "./readers.js";
+import { typeName, types } from "./types.js";
+
+/** @typedef {import("../base/api.js").Word} Word */
 
 const greatestCellLength = 4000;
 
 /**
- * @param {import("../base/api.js").Word} key
+ * @param {Word} key
  * @param {number} database
+ * @param {(found: import("./scan.js").Found) => void} [report] gets the facts of the key after each reading
  */
-export function valueView(key, database) {
-  const [title, content] = [html("h2", { class: "key" }, code(shortened(text(key), 300))), html("div")];
-  const send = (/** @type {import("../base/api.js").Word[]} */ command) => ask(command, { database });
-  const fail = (/** @type {unknown} */ error) => content.replaceChildren(problem(error));
+export function valueView(key, database, report) {
+  const view = html("div");
+  const send = (/** @type {Word[]} */ command) => ask(command, { database });
+  /** The type that is shown, and the cursors of its pages after the first, up to the one that is shown. */
+  let shown = { type: "", cursors: /** @type {string[]} */ ([]) };
+  const reload = () => load(view, read);
 
-  async function open() {
-    const type = await send(["TYPE", key]);
-    const reader = readers[type];
-    if (!reader)
-      return content.replaceChildren(
-        empty(type === "none" ? "The key does not exist any more." : `The type ${type} cannot be shown.`),
-      );
+  /** @returns {Promise<import("../base/dom.js").Leaf[]>} */
+  async function read() {
     // A user who may read the value need not have the other two rights.
-    const optional = [
-      ["TTL", key],
-      ["MEMORY", "USAGE", key],
-    ].map((command) => send(command).catch(() => undefined));
-    const [length, seconds, memory] = await Promise.all([send([...[reader.length].flat(), key]), ...optional]);
+    const optional = [send(["TTL", key]), send(["MEMORY", "USAGE", key])].map((reply) => reply.catch(() => undefined));
+    const [type, seconds, memoryBytes] = await Promise.all([send(["TYPE", key]), ...optional]);
+    report?.({ key, type, seconds, memoryBytes });
+    if (type === "none") return [empty("The key does not exist any more.")];
+    if (type !== shown.type) shown = { type, cursors: [] };
+    const editor = new Editor(key, type, send, reload);
+    const [details, page] = await Promise.all([
+      types[type]?.details?.(key, send).catch((error) => [problem(error)]),
+      readers[type] && readPage(readers[type], editor),
+    ]);
     const facts = [
-      counted(length, reader.unit),
-      memory && `${bytes(memory)} of memory`,
+      page?.size,
+      memoryBytes && `${bytes(memoryBytes)} of memory`,
       seconds >= 0 && `expires in ${duration(Number(seconds))}`,
+      page && `page ${shown.cursors.length + 1}`,
     ];
-    title.append(badge(type));
-    return turnTo([reader.start], reader, length, facts.filter(Boolean).join(" · "));
+    const title = html("h2", { class: "key" }, cell(key), badge(typeName(type)));
+    return [
+      html("div", { class: "bar" }, title, editor.keyButtons()),
+      html("div", { class: "bar" }, html("p", { class: "remark" }, facts.filter(Boolean).join(" · ")), page?.buttons),
+      ...(details ?? []),
+      types[type] ? page?.content : empty(`The type ${type} cannot be shown.`),
+    ];
   }
 
   /**
-   * @param {string[]} cursors of all pages up to this one
    * @param {import("./readers.js").Reader} reader
-   * @param {number} length
-   * @param {string} facts
+   * @param {Editor} editor
    */
-  async function turnTo(cursors, reader, length, facts) {
-    const cursor = cursors[cursors.length - 1];
+  async function readPage(reader, editor) {
+    const [{ cursors }, { headings }] = [shown, reader];
+    const cursor = cursors[cursors.length - 1] ?? reader.start;
+    const length = (reader.lengthIn ?? Number)(await send([...[reader.length].flat(), key]));
     const { rows, next } = reader.page(await send(reader.command(key, cursor, length)), cursor, length);
-    const turn = (/** @type {string[]} */ to) => turnTo(to, reader, length, facts).catch(fail);
-    const buttons = [
-      button("Previous", () => turn(cursors.slice(0, -1)), { disabled: cursors.length === 1 }),
-      button("Next", () => turn([...cursors, next ?? ""]), { disabled: !next }),
+    const cells = (/** @type {Word[]} */ row) => [
+      ...row.map((word) => cell(word, greatestCellLength)),
+      editor.rowButtons(row, headings[headings.length - 1]),
     ];
-    const hadFocus = content.contains(document.activeElement);
-    const cells = rows.map((row) => row.map((cell) => code(shortened(cell, greatestCellLength))));
-    content.replaceChildren(
-      html("div", { class: "bar" }, html("p", { class: "remark" }, `${facts} · page ${cursors.length}`), buttons),
-      reader.headings.length > 0
-        ? table(reader.headings, cells)
-        : html("pre", { class: "scroller", tabindex: 0 }, rows[0][0]),
-    );
-    if (hadFocus) buttons[next ? 1 : 0].focus();
+    return {
+      size: counted(length, reader.unit),
+      buttons: [
+        button("Previous", () => turnTo(cursors.slice(0, -1)), { name: "turn", disabled: cursors.length === 0 }),
+        button("Next", () => turnTo([...cursors, next ?? ""]), { name: "turn", disabled: !next }),
+      ],
+      content:
+        headings.length > 0
+          ? table([...headings, "#"], rows.map(cells))
+          : html("pre", { class: "scroller", tabindex: 0 }, text(rows[0][0])),
+    };
   }
 
-  open().catch(fail);
-  return [html("div", { class: "bar" }, title), content];
+  /** @param {string[]} cursors */
+  async function turnTo(cursors) {
+    shown.cursors = cursors;
+    await reload();
+    const buttons = [...view.querySelectorAll("button")].filter(({ name, disabled }) => name === "turn" && !disabled);
+    buttons.pop()?.focus();
+  }
+
+  reload();
+  return view;
 }

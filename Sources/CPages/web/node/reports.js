@@ -1,6 +1,6 @@
 // The tables of a node's page. Each is one command.
 
-import { fields, pairs } from "../base/api.js";
+import { clients, fields, pairs } from "../base/api.js";
 import { bytes, count, duration, microseconds, shortened, text, time } from "../base/format.js";
 import { code } from "../base/widgets.js";
 
@@ -29,18 +29,10 @@ export const reports = {
     command: ["CLIENT", "LIST"],
     headings: ["Address", "Name", "User", "Last command", "#Age", "#Idle", "#Memory"],
     rows: (reply) =>
-      text(reply)
-        .trim()
-        .split("\n")
-        .map((line) => {
-          const client = Object.fromEntries(line.split(" ").map((field) => field.split(/=(.*)/)));
-          const figures = [
-            duration(Number(client.age)),
-            duration(Number(client.idle)),
-            bytes(Number(client["tot-mem"])),
-          ];
-          return [client.addr, client.name, client.user, code(client.cmd), ...figures];
-        }),
+      clients(reply).map((client) => {
+        const figures = [duration(Number(client.age)), duration(Number(client.idle)), bytes(Number(client["tot-mem"]))];
+        return [client.addr, client.name, client.user, code(client.cmd), ...figures];
+      }),
     absence: "No client is connected.",
   },
   "Hot keys": {
