@@ -1,12 +1,24 @@
 # A cluster of three primaries and three replicas. docs/install.md has the steps: create the Secret `apus` with the
 # keys `password` and `cluster-secret`, and replace APUS_IMAGE by the image in your registry.
-
+# packaging/render-manifest generates this file from the chart in helm/apus.
+---
+# Neither update-pods.bash nor `kubectl drain` can stop a pod while another is down.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: apus
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: apus}
+---
 # Behind this Service, the cluster looks like one stand-alone server. It has only the pods that are ready.
 apiVersion: v1
 kind: Service
 metadata:
   name: apus-gateway
 spec:
+  type: ClusterIP
   selector: {app.kubernetes.io/name: apus}
   ports:
     - {name: gateway, port: 6379, targetPort: gateway}
@@ -42,12 +54,13 @@ metadata:
   name: apus
 spec:
   serviceName: apus
-  # Two more pods become a new shard. Before you lower this, remove the last pods with `apus cluster remove`.
+  # Further pods become new shards. Before you lower this, remove the last pods with `apus cluster remove`.
   replicas: 6
-  # No pod is ready before the cluster is up, so the pods must not wait for each other. Updates still go one by one.
+  # No pod is ready before the cluster is up, so the pods must not wait for each other.
   podManagementPolicy: Parallel
-  # An update stops the next pod only when the last one is ready, which means that its shard has two copies again.
-  updateStrategy: {type: RollingUpdate}
+  # A rolling update would stop a pod while another is down, which may leave a shard without a node.
+  # So after a change, run update-pods.bash of the chart.
+  updateStrategy: {type: OnDelete}
   minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: apus}
@@ -87,6 +100,10 @@ spec:
             - "yes"
             - --cluster-autopilot
             - "yes"
+            - --cluster-autopilot-nodes
+            - "6"
+            - --cluster-autopilot-replicas
+            - "1"
             - --cluster-seeds
             - apus-0.apus:6379 apus-1.apus:6379 apus-2.apus:6379 apus-3.apus:6379 apus-4.apus:6379 apus-5.apus:6379
             - --cluster-secret
@@ -117,7 +134,7 @@ spec:
             - failover
             # Keep this well below the memory that the pod requests.
             - --maxmemory
-            - 700mb
+            - "700mb"
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -127,16 +144,18 @@ spec:
             - name: ZONE
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: CLUSTER_SECRET
-              valueFrom: {secretKeyRef: {name: apus, key: cluster-secret}}
+              valueFrom: {secretKeyRef: {name: "apus", key: cluster-secret}}
             - name: REDISCLI_AUTH
-              valueFrom: {secretKeyRef: {name: apus, key: password}}
+              valueFrom: {secretKeyRef: {name: "apus", key: password}}
           ports:
             - {name: client, containerPort: 6379}
             - {name: gateway, containerPort: 6380}
             - {name: bus, containerPort: 16379}
             - {name: http, containerPort: 8080}
           resources:
-            requests: {cpu: 250m, memory: 1Gi}
+            requests:
+              cpu: 250m
+              memory: 1Gi
           # Ready means that the node serves clients and has taken its place, so the next pod may be stopped.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
@@ -161,12 +180,3 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: {storage: 4Gi}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: apus
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: apus}

@@ -44,6 +44,9 @@ owner_of() {
     sed -n '/^diversion /!s/[:,].*//p' <<<"$found"
 }
 
+# Prints the full name of a package, which may be installed for several architectures.
+with_architecture() { dpkg-query --show -f '${Package}:${Architecture}\n' "$1" | grep -E ":($architecture|all)$"; }
+
 # add_licences FOLDER [FILE ...] stores the licences of the program, of its static libraries, and of the given files.
 add_licences() {
     local folder=$1 file owner package toolchain archives
@@ -59,7 +62,7 @@ add_licences() {
     for file in "${archives[@]/#//usr/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)/}" "$@"; do
         owner=$(owner_of "$file")
         {
-            dpkg-query --show -f 'Debian source package: ${source:Package} ${source:Version}\n\n' "$owner:$architecture"
+            dpkg-query --show -f 'Debian source package: ${source:Package} ${source:Version}\n\n' "$(with_architecture "$owner")"
             cat "/usr/share/doc/$owner/copyright"
         } >"$folder/$owner.txt"
     done
@@ -74,7 +77,7 @@ add_common_licences() {
 }
 
 # add_manual FOLDER adds the pages and the deployment files. It leaves out deploy/.env, which has passwords.
-add_manual() { cp -r --parents --no-preserve=mode ./*.md docs deploy/*.yaml deploy/alerts.yml "$1/"; }
+add_manual() { cp -r --parents --no-preserve=mode ./*.md docs deploy/*.yaml deploy/{alerts.yml,grafana.json,helm} "$1/"; }
 
 # add_shell_files SHARE ZSH_FOLDER adds the manual page and the completions to a folder such as /usr/share.
 add_shell_files() {

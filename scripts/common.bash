@@ -39,7 +39,7 @@ need_libraries() {
         libstemmer-dev libutf8proc-dev libxxhash-dev libzstd-dev libcurl4-openssl-dev
 }
 
-need_packing_tools() { need_packages binutils busybox dpkg-dev jq patchelf redis-tools umoci; }
+need_packing_tools() { need_packages binutils busybox ca-certificates dpkg-dev jq patchelf redis-tools umoci; }
 
 # Runs `swift build`. The compiler spends much of its time waiting for memory, and needs a fifth less with jemalloc and
 # huge pages.
@@ -104,6 +104,14 @@ need_valkey() { need_peer valkey valkey-server 9.1; }
 need_redis8() { need_peer redis8 redis-server 8.8; }
 
 need_minio() { need_peer minio minio-server 2025 minio; }
+
+need_helm() { need_peer helm kubernetes-helm 4.2 helm; }
+
+need_kubernetes() {
+    need_peer etcd etcd 3.4
+    need_peer kubectl kubernetes-client 1.34 kubectl
+    need_peer kubernetes kubernetes-server 1.34 kube-apiserver
+}
 
 # Unpacks packages of Debian into a folder of the cache with the name of the first. Installing them would start services.
 need_unpacked() (

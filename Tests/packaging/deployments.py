@@ -2,7 +2,7 @@
 
 import json
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +22,8 @@ class Task:
     probes: list[list[str]]
     #: The port of the container to which the file leads clients of the gateway.
     gateway_port: int
+    #: The volumes of a pod other than /data, by their paths.
+    volumes: dict[str, Any] = field(default_factory=dict)
 
 
 def read_compose(folder: Path) -> list[Task]:
@@ -45,8 +47,8 @@ def read_compose(folder: Path) -> list[Task]:
     return [task(name, service) for name, service in services.items()]
 
 
-def read_kubernetes() -> list[Task]:
-    items = json.loads(run("yq", "--slurp", ".", ROOT / "deploy/kubernetes.yaml"))
+def read_kubernetes(manifest: Path = ROOT / "deploy/kubernetes.yaml") -> list[Task]:
+    items = json.loads(run("yq", "--slurp", ".", manifest))
     objects = {(item["kind"], item["metadata"]["name"]): item for item in items}
     service, stateful = objects["Service", "apus"], objects["StatefulSet", "apus"]
     domain, labels = service["metadata"]["name"], stateful["spec"]["template"]["metadata"]["labels"]
@@ -62,17 +64,21 @@ def read_kubernetes() -> list[Task]:
         (container,) = owner["spec"]["template"]["spec"]["containers"]
         values = {"metadata.name": name, "metadata.namespace": "shop", "password": PASSWORD, "cluster-secret": SECRET}
         values["metadata.labels['topology.kubernetes.io/zone']"] = f"zone-{int(name[-1]) % 3}"
-        environment = {}
+        values["username"] = "prometheus"
+        environment = {variable["name"]: variable.get("value") for variable in container["env"]}
         for variable in container["env"]:
-            (source,) = variable["valueFrom"].values()
-            environment[variable["name"]] = values[source.get("fieldPath") or source["key"]]
+            for source in variable.get("valueFrom", {}).values():
+                environment[variable["name"]] = values[source.get("fieldPath") or source["key"]]
         arguments = [re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], word) for word in container["args"]]
         ports = {port["name"]: port["containerPort"] for port in container.get("ports", [])}
         requests = [container[kind]["httpGet"] for kind in ("readinessProbe", "livenessProbe") if kind in container]
         # The kubelet asks the address of the pod, and not its loopback address.
-        probes = [["wget", "-q", "-O", "-", f"http://{name}:{ports[get['port']]}{get['path']}"] for get in requests]
+        urls = [f"{get.get('scheme', 'HTTP').lower()}://{name}:{ports[get['port']]}{get['path']}" for get in requests]
+        probes = [["wget", "-q", "-O", "-", url] for url in urls]
+        paths = {mount["name"]: mount["mountPath"] for mount in container["volumeMounts"]}
+        volumes = {paths[each["name"]]: each for each in owner["spec"]["template"]["spec"].get("volumes", [])}
         names = [name, f"{name}.{domain}", f"{name}.{domain}.shop.svc"]
-        return Task(names, arguments, environment, probes, ports[gateway["targetPort"]])
+        return Task(names, arguments, environment, probes, ports[gateway["targetPort"]], volumes)
 
     pods = [f"{stateful['metadata']['name']}-{index}" for index in range(stateful["spec"]["replicas"])]
     return [task(pod, stateful) for pod in pods]

@@ -29,7 +29,7 @@ build_image() {
 }
 
 fill_image_root() {
-    local tree=$1 tools libraries file name
+    local tree=$1 tools libraries file name authorities=/usr/share/ca-certificates/mozilla
     tools=(/bin/busybox /usr/bin/redis-cli)
     mapfile -t libraries < <(needed_libraries "${tools[@]}")
     mkdir -p "$tree"/{dev,etc,proc,sys,usr/bin,usr/local/bin,var/lib/dpkg/status.d}
@@ -46,14 +46,19 @@ fill_image_root() {
     printf '%s\n' root:x:0: "apus:x:$image_user:" >"$tree/etc/group"
     echo 'hosts: files dns' >"$tree/etc/nsswitch.conf"
     install -D -m 644 apus.conf "$tree/usr/share/apus/apus.conf"
-    add_licences "$tree/usr/share/doc/apus/licences" "${tools[@]}" "${libraries[@]}"
+    # The bundle in this machine's /etc may have private authorities, so the image gets only those of Mozilla.
+    awk 1 "$authorities"/*.crt | install -D -m 644 /dev/stdin "$tree/etc/ssl/certs/ca-certificates.crt"
+    # OpenSSL, and so redis-cli, looks here.
+    mkdir -p "$tree/usr/lib/ssl"
+    ln -s /etc/ssl/certs/ca-certificates.crt "$tree/usr/lib/ssl/cert.pem"
+    add_licences "$tree/usr/share/doc/apus/licences" "${tools[@]}" "${libraries[@]}" "$authorities"
     add_common_licences "$tree/usr/share/doc/apus/licences"
 
     # Security scanners read the versions of the libraries from these files.
     cp /etc/os-release /etc/debian_version "$tree/etc/"
-    for file in "${tools[@]}" "${libraries[@]}"; do
+    for file in "${tools[@]}" "${libraries[@]}" "$authorities"; do
         name=$(owner_of "$file")
-        dpkg-query --status "$name:$architecture" >"$tree/var/lib/dpkg/status.d/$name"
+        dpkg-query --status "$(with_architecture "$name")" >"$tree/var/lib/dpkg/status.d/$name"
     done
 }
 

@@ -102,6 +102,7 @@ PARTS: dict[str, tuple[list[Job], list[Job]]] = {
     "conformance": ([BUILD_RELEASE], [CONFORMANCE]),
     "libraries": ([BUILD_RELEASE], [LIBRARIES]),
     "install": ([], [INSTALL]),
+    "kubernetes": ([], [step("kubernetes", "kubernetes", PYTEST, PORTS)]),
     "cold": ([BUILD_RELEASE], COLD),
     "races": ([], [step("races", "races", "data race")]),
     "package": ([], [step("package", "package", "a key was stored")]),

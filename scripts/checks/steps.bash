@@ -115,6 +115,8 @@ install_built_packages() {
     install_packages "$@"
 }
 
+kubernetes() { PYTHONPATH=Tests/integration run_pytest 900 Tests/kubernetes "$@"; }
+
 # Runs the fuzzer, and the integration tests of work that threads share, under ThreadSanitizer.
 races() {
     local reports=$cache/test/races files=(workers pubsub tracking blocking monitor users transactions saving)

@@ -10,7 +10,8 @@ declare -A debian_packages=(
     [fuzz]="redis-server"
     [conformance]="redis-tools tcl tcl-tls openssl procps"
     [libraries]="iproute2 util-linux"
-    [install]="debootstrap docker-compose fish iproute2 lintian openssl skopeo systemd-container util-linux yq zsh"
+    [install]="curl debootstrap docker-compose fish iproute2 lintian openssl skopeo systemd-container util-linux yq zsh"
+    [kubernetes]="openssl"
     [races]="redis-server redis-tools"
     [package]="git"
     [upgrade]="git"
@@ -35,6 +36,7 @@ install_tools() {
         if [[ $part =~ ^(integration|races|fuzz)$ ]]; then need_valkey; fi
         if [[ $part =~ ^(integration|races|redis-py)$ ]]; then need_redis8; fi
         if [ "$part" = integration ]; then need_prometheus && need_old_redis_py && need_minio; fi
-        if [ "$part" = install ]; then need_packing_tools; fi
+        if [ "$part" = install ]; then need_packing_tools && need_helm && need_minio; fi
+        if [ "$part" = kubernetes ]; then need_helm && need_kubernetes; fi
     done
 }

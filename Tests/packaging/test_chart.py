@@ -1,0 +1,161 @@
+"""The output of the Helm chart, and real nodes with its arguments. Tests/kubernetes checks it with the API server."""
+
+import re
+import shutil
+import subprocess
+from dataclasses import replace
+
+import pytest
+
+from deployments import PASSWORD, read_kubernetes
+from products import ROOT, run
+from wire import wait_for
+
+CHART = ROOT / "deploy/helm/apus"
+HELM = ROOT / ".cache/helm/bin/helm", "--kubeconfig", "/dev/null"
+ALL_VALUES = "--values", ROOT / "Tests/packaging/all-values.yaml"
+BUNDLE = "etc/ssl/certs/ca-certificates.crt"
+
+
+def render(*options, check=True):
+    return run(*HELM, "template", "apus", CHART, "--namespace", "shop", "--set", "image=apus", *options, check=check)
+
+
+def test_the_manifest_is_rendered_from_the_chart():
+    assert run(ROOT / "packaging/render-manifest") == (ROOT / "deploy/kubernetes.yaml").read_text().strip()
+
+
+def test_helm_finds_no_fault():
+    run(*HELM, "lint", "--strict", CHART, *ALL_VALUES, "--set", "image=apus,metrics.podMonitor.enabled=true")
+
+
+def test_the_values_of_the_guide_are_valid(tmp_path):
+    (values,) = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/install.md").read_text())
+    (tmp_path / "values.yaml").write_text(values)
+
+    assert "serverName: apus-gateway.shop.svc" in render("--values", tmp_path / "values.yaml")
+
+
+@pytest.mark.parametrize(
+    "value, reason",
+    [
+        ("image=", "/image"),
+        ("tls.enabled=true", "'enabled' not allowed"),
+        ("maxmemory=4Gi", "/maxmemory"),
+        ("replicasPerShard=2", "Three shards need 9 nodes"),
+        ("archive.url=file:///data", "/archive/url"),
+        ("archive.url=s3://backups", "needs archive.credentialsSecret"),
+        ("metrics.podMonitor.enabled=true", "needs metrics.secret"),
+    ],
+)
+def test_a_wrong_value_is_refused(value, reason):
+    output = render("--set", value, check=False)
+
+    assert output.startswith("Error") and reason in output
+
+
+@pytest.fixture
+def secrets(tmp_path):
+    """A folder with the Secrets that all-values.yaml mounts."""
+    folder = tmp_path / "secrets"
+    for name in ("certificate", "store", "encryption"):
+        (folder / name).mkdir(parents=True)
+    (folder / "store/credentials").write_text(f"aws_access_key_id = tester\naws_secret_access_key = {PASSWORD}\n")
+    (folder / "encryption/key").write_text("5a" * 32)
+    request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
+    authority = f"{request} -subj /CN=authority -keyout ../ca.key -out ca.crt"
+    node = f"""{request} -subj /CN=node -keyout tls.key -out tls.crt -CA ca.crt -CAkey ../ca.key
+        -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:10.0.0.1"""
+    for command in (authority, node):
+        run(*command.split(), cwd=folder / "certificate")
+    return folder
+
+
+@pytest.fixture
+def store(network, secrets, tmp_path):
+    """MinIO with TLS on the first host."""
+    host, folder = network.add_host(), tmp_path / "minio"
+    (folder / "data/backups").mkdir(parents=True)
+    (folder / "certs").mkdir()
+    shutil.copy(secrets / "certificate/tls.crt", folder / "certs/public.crt")
+    shutil.copy(secrets / "certificate/tls.key", folder / "certs/private.key")
+    command = ["nsenter", f"--net={host.namespace}", "env", "-i", f"HOME={folder}", "MINIO_UPDATE=off"]
+    command += ["MINIO_BROWSER=off", "MINIO_ROOT_USER=tester", f"MINIO_ROOT_PASSWORD={PASSWORD}"]
+    command += [ROOT / ".cache/minio/bin/minio", "server", "--quiet", "--certs-dir", "certs", "data"]
+    with subprocess.Popen(command, cwd=folder) as process:
+        yield
+        process.kill()
+
+
+@pytest.fixture
+def start_pods(image, engine, network, secrets, tmp_path):
+    """Starts the first pods of a rendered chart, in a copy of the image (`root`) that has their volumes."""
+
+    def start_pods(count, *options):
+        (tmp_path / "manifest.yaml").write_text(render(*options))
+        tasks = read_kubernetes(tmp_path / "manifest.yaml")[:count]
+        copy = replace(image, root=tmp_path / "root")
+        run("cp", "-a", image.root, copy.root)
+        for path, volume in tasks[0].volumes.items():
+            target = copy.root / path.lstrip("/")
+            if secret := volume.get("secret"):
+                for file in shutil.copytree(secrets / secret["secretName"], target).iterdir():
+                    shutil.chown(file, group=image.group)
+                    file.chmod(secret["defaultMode"])
+            else:
+                target.symlink_to("data")
+        places = [(task, network.add_host()) for task in tasks]
+        engine.set_names({name: host.address for task, host in places for name in task.names})
+        return [
+            (task, engine.start(copy, host, *task.arguments, name=task.names[0], environment=task.environment))
+            for task, host in places
+        ]
+
+    return start_pods
+
+
+def http_status(node, url, *options):
+    """Asks as the kubelet does: at the address of the pod, and without showing or checking a certificate."""
+    url = re.sub(r"apus-\d", node.host.address, url)
+    curl = "curl", "--noproxy", "*", "-skm", "10", "-o", "/dev/null", "-w", "%{http_code}"
+    return int(run("nsenter", f"--net={node.host.namespace}", *curl, *options, url, check=False))
+
+
+def cli(node, words):
+    return node.execute("redis-cli", "--tls", "--cacert", "/etc/apus/tls/ca.crt", *words.split())[1]
+
+
+def test_nine_nodes_run_with_tls_metrics_an_archive_and_a_tier(store, start_pods, secrets, tmp_path):
+    pods = start_pods(9, *ALL_VALUES, "--set", "config.archive-interval=1,config.repl-diskless-sync-delay=0")
+    wait_for(lambda: all(http_status(node, probe[-1]) == 200 for task, node in pods for probe in task.probes), 90, 1)
+    task, node = pods[0]
+
+    assert cli(node, f"-p {task.gateway_port} MSET a 1 b 2 c 3") == "OK"
+    assert not any(node.execute("redis-cli", "-p", port, "PING")[0] for port in ("6379", "6380"))
+    assert "cluster_shard_copies:3" in cli(node, "CLUSTER INFO")
+    assert "tier_status:ok" in cli(node, "INFO coldvalues")
+    settings = {"replica-write-quorum": "1", "value-compression": "yes", "repl-backlog-size": "20000000"}
+    assert {name: cli(node, f"CONFIG GET {name}").split()[1] for name in settings} == settings
+    assert http_status(node, "https://apus-0:8080/metrics") == 401
+    assert http_status(node, "https://apus-0:8080/metrics", "-u", f"prometheus:{PASSWORD}") == 200
+    assert cli(node, "--user prometheus DBSIZE").startswith("NOPERM")
+
+    verify = """apus archive verify s3://backups/shop --endpoint https://10.0.0.1:9000
+        --credentials-file /etc/apus/archive-credentials/credentials
+        --encryption-key-file /etc/apus/archive-encryption/key"""
+    wait_for(lambda: "3 keys" in node.execute(*verify.split())[1], 60, 1, what="the keys in the archive")
+
+    # Without AWS_CA_BUNDLE, libcurl trusts the bundle of the image.
+    bundle = tmp_path / "root" / BUNDLE
+    assert bundle.read_text().count("BEGIN CERTIFICATE") > 100
+    bundle.write_text(bundle.read_text() + (secrets / "certificate/ca.crt").read_text())
+    assert "3 keys" in node.execute("env", "-u", "AWS_CA_BUNDLE", *verify.split())[1]
+
+
+def test_the_probes_work_although_clients_need_certificates(start_pods):
+    ((task, node),) = start_pods(1, "--set", "tls.secret=certificate,tls.clientCertificates=true")
+    wait_for(node.is_ready, what="the start")
+
+    assert [http_status(node, probe[-1]) for probe in task.probes] == [503, 200]
+    assert cli(node, "PING") != "PONG"
+    assert cli(node, "--cert /etc/apus/tls/tls.crt --key /etc/apus/tls/tls.key PING") == "PONG"
