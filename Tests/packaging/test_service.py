@@ -1,9 +1,10 @@
 """The Debian package on a fresh Debian under systemd."""
 
+import json
 import re
 
 from products import guide_commands
-from wire import wait_for
+from wire import wait_for, wait_for_value
 
 
 def test_the_service_runs_restricted_and_keeps_its_data(machine):
@@ -108,35 +109,39 @@ def test_a_crash_is_followed_by_a_restart_and_its_report_has_names_with_the_symb
 
 def test_the_guide_forms_a_cluster_that_survives_the_loss_of_a_machine(boot):
     first, second, third = machines = [boot() for _ in range(3)]
-    write_settings, start_nodes, give_out_slots, use = guide_commands("A cluster on three machines")
+    install, initialize, start_nodes, status, use = guide_commands("A cluster on three machines")
 
-    first.shell(write_settings)
-    settings = first.shell("cat cluster.conf")
+    for number, machine in enumerate(machines):
+        machine.shell(f"hostname machine-{number}\n{install}")
+    first.shell(initialize)
+    folder = first.shell("tar -czC /etc/apus cluster | base64")
     for machine in (second, third):
-        machine.shell(f"echo '{settings}' >cluster.conf")
+        machine.shell(f"echo '{folder}' | base64 -d | tar -xzC /etc/apus")
     for machine in machines:
         machine.shell(start_nodes)
-    first.shell(give_out_slots)
-
-    login = give_out_slots.splitlines()[0]
 
     def cli(machine, arguments):
-        return machine.shell(f"{login}\nredis-cli {arguments}", check=False)
+        return machine.shell(f"{status.splitlines()[0]}\nredis-cli --user admin {arguments}", check=False)
 
     def all_nodes(command):
-        return "\n".join(cli(machine, f"-p {port} {command}") for machine in machines for port in (7000, 7001))
+        return "\n".join(cli(machine, f"-p {port} {command}") for machine in machines for port in (7000, 7001, 7002))
 
-    wait_for(lambda: all_nodes("cluster info").count("cluster_state:ok") == 6, seconds=30, what="a cluster")
-    assert first.shell(f"{login}\n{use}") == "OK\nhello"
-    assert all_nodes("cluster info").count("cluster_secret_enabled:1") == 6
-    assert "NOAUTH" in first.host.cli("-p", "7000", "GET", "greeting")
+    def machines_of_shards():
+        ranges = json.loads(cli(first, "-p 7000 -2 --json cluster slots"))
+        return [sorted(node[0] for node in nodes) for _, _, *nodes in ranges]
 
-    keys = ["a", "b", "c"]  # Their slots are 15495, 3300 and 7365, so each primary has one.
-    assert [cli(first, f"-c -p 7000 set {key} {key}") for key in keys] == ["OK"] * 3
-    wait_for(lambda: all_nodes("info").count("master_link_status:up") == 3, seconds=30, what="three replicas")
-    wait_for(lambda: sum(map(int, all_nodes("dbsize").split())) == 8, what="two copies of four keys")
+    wait_for(lambda: "Cluster ok: 3 shards, 9 nodes" in first.shell(status, check=False), 60, 0.5, what="a cluster")
+    assert first.shell(use) == "OK\nhello"
+    wait_for(lambda: all_nodes("cluster info").count("cluster_shard_copies:3") == 9, 60, 0.5, what="all copies")
+    assert all_nodes("cluster info").count("cluster_secret_enabled:1") == 9
+    assert "NOAUTH" in first.host.cli("-p", "9000", "GET", "greeting")
+
     all_nodes("config set cluster-node-timeout 2000")
+    # The slots of these keys are 15495, 3300 and 7365, so each primary has one.
+    assert cli(first, "-p 9000 mset a 1 b 2 c 3") == "OK"
+    wait_for_value([["10.0.0.1", "10.0.0.2", "10.0.0.3"]] * 3, machines_of_shards, 30, 0.2)
     third.power_off()
 
-    wait_for(lambda: cli(first, "-p 7000 cluster slots").count("10.0.0.3") == 0, seconds=60, what="a failover")
-    wait_for(lambda: [cli(first, f"-c -p 7000 get {key}") for key in keys] == keys, seconds=30, what="all keys")
+    wait_for(lambda: cli(first, "-p 7000 cluster slots").count("10.0.0.3") == 0, 60, 0.2, what="a failover")
+    wait_for(lambda: cli(first, "-p 9000 mget a b c").split() == ["1", "2", "3"], seconds=30, what="all keys")
+    wait_for(lambda: cli(second, "-p 9000 mset a 4 b 5 c 6") == "OK", seconds=30, what="writes to all shards")
