@@ -31,6 +31,7 @@ GUIDES = [
     "archive",
     "cold-values",
     "operations",
+    "recipes",
     "security",
     "scripts",
     "search",
