@@ -36,6 +36,8 @@ package final class Archiver: Sendable {
         var owner = ""
         var claim = Claim()
         var isLoaded = false
+        /// Whether the node has served clients or followed a primary since its start.
+        var hasRejoined = false
         /// Why the cluster cannot have an archive.
         var obstacle: String?
         var progress = UploadProgress()
@@ -156,7 +158,12 @@ package final class Archiver: Sendable {
     /// Must be called before the workers get the map, so that the log has a new slot before its first change.
     package func adopt(_ map: SlotMap, epoch: UInt64) {
         let hasOlderGateway = map.gatewayObstacle == nil && map.members.contains { $0.lacks(.clusterView) }
-        let claim = hasOlderGateway ? Claim() : Claim(map, epoch: epoch)
+        // A primary that has restarted with older data waits to be replaced. These data were never those of its shard.
+        let isCurrent = state.withLock { state in
+            if map.health == .ok || !map.isPrimary { state.hasRejoined = true }
+            return state.hasRejoined
+        }
+        let claim = hasOlderGateway || !isCurrent ? Claim() : Claim(map, epoch: epoch)
         let lacksSlots = map.health == .ok && (0..<slotCount).contains { map.owner(of: $0) == nil }
         let isNews = state.withLock { state in
             state.obstacle =

@@ -63,9 +63,7 @@ struct UploadProgress {
     func status(at now: Int64, hasShard: Bool, _ settings: ArchiveSettings) -> ArchiveStatus {
         var status = figures
         let patience = 2 * settings.intervalMilliseconds
-        // A node that has not reached the store since its start knows only the least age.
-        let time = restorableTime ?? (uploadFailure == nil ? nil : timeline?.origin.time)
-        status.ageMilliseconds = hasShard ? time.map { max(0, now - $0) } : nil
+        status.ageMilliseconds = hasShard ? restorableTime.map { max(0, now - $0) } : nil
         let lag = hasShard ? now - (run?.time ?? timeline?.origin.time ?? now) : 0
         let lasting =
             baseFailure ?? auditFailure

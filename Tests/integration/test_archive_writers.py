@@ -115,7 +115,7 @@ def test_a_crash_does_not_hide_the_gap_of_a_full_spool(archive, primary):
 
     primary.kill()
     primary.start()
-    wait_for(lambda: "archive_age_ms" in status(primary))
+    wait_for_value("err", lambda: status(primary)["archive_status"])
     away.rename(archive.path)
     archive.catch_up()
 

@@ -138,13 +138,29 @@ package struct Catalog: Sendable {
         return nil
     }
 
-    func successor(of timeline: ArchivedTimeline) -> TimelineOrigin? {
+    /// Returns when another timeline has taken the shard over, and how long it knows the log of this one to be.
+    func successor(of timeline: ArchivedTimeline) -> (time: Int64, predecessorEnd: Int64)? {
         // A replaced primary that restarts may begin a timeline, too, but has an older epoch.
-        timelines.values.compactMap(\.notes.first).filter {
-            $0.origin.predecessor == timeline.id && !$0.claim.isEmpty
-                && ($0.claim.epoch > 0 || timeline.lastTime - $0.origin.time <= Self.handOverMilliseconds)
+        takeovers(from: timeline).filter {
+            $0.note.claim.epoch > 0 || timeline.lastTime - $0.note.time <= Self.handOverMilliseconds
         }
-        .max { ($0.claim.epoch, $1.origin.time) < ($1.claim.epoch, $0.origin.time) }?.origin
+        .max { ($0.note.claim.epoch, $1.note.time) < ($1.note.claim.epoch, $0.note.time) }
+        .map { ($0.note.time, $0.predecessorEnd) }
+    }
+
+    /// The first claims of the timelines that follow one. A node that restarts claims nothing until it serves again.
+    private func takeovers(from timeline: ArchivedTimeline) -> [(note: Note, predecessorEnd: Int64)] {
+        timelines.values.flatMap { next -> [(note: Note, predecessorEnd: Int64)] in
+            guard let origin = next.origin, origin.predecessor == timeline.id, origin.time > timeline.origin?.time ?? 0
+            else { return [] }
+            guard let index = next.notes.firstIndex(where: { !$0.claim.isEmpty }) else {
+                return takeovers(from: next).map { ($0.note, origin.predecessorEnd) }
+            }
+            // If earlier notes are lost, the shard may have changed before this one.
+            let note = next.notes[index]
+            let time = note.serial == index + 1 ? note.time : origin.time
+            return [(Note(serial: note.serial, time: time, origin: origin, claim: note.claim), origin.predecessorEnd)]
+        }
     }
 
     private func coverages(of timeline: ArchivedTimeline) -> [Coverage] {
