@@ -12,6 +12,8 @@ package enum ClusterTool {
 
     package static func runArchive(_ arguments: [String]) -> Never { run(ArchiveRoot.self, arguments) }
 
+    package static func runInit(_ arguments: [String]) -> Never { run(Init.self, arguments) }
+
     package static func checkBackup(_ arguments: [String]) -> Never { run(CheckBackup.self, arguments) }
 
     private static func run(_ root: (some ParsableCommand).Type, _ arguments: [String]) -> Never {

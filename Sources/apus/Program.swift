@@ -7,6 +7,7 @@ internal import ApusSystem
 enum Program {
     private static let usage = """
         Usage: apus server [arguments as for redis-server]    runs a server
+               apus init [FOLDER] [options]                   writes the configuration of a cluster
                apus cluster COMMAND [arguments]               forms, watches, changes and copies a cluster
                apus check rdb|aof [arguments]                 checks or repairs a file, as redis-check-rdb and
                                                               redis-check-aof do
@@ -36,6 +37,7 @@ enum Program {
         case ("check", "backup") where rest.count > 2 || !Files.isFolder("backup"):
             ClusterTool.checkBackup(Array(rest.dropFirst(2)))
         case ("check", let path?) where Files.isFolder(path): ClusterTool.checkBackup(Array(rest.dropFirst()))
+        case ("init", _): ClusterTool.runInit(Array(rest.dropFirst()))
         case ("archive", _): ClusterTool.runArchive(Array(rest.dropFirst()))
         case ("help", "archive"): ClusterTool.runArchive(["help"] + rest.dropFirst(2))
         case ("--version", _), ("-v", _), ("version", _): Launch.server(["--version"])

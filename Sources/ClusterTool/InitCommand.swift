@@ -1,0 +1,128 @@
+// `apus init` writes the configuration of a cluster for production, with its secret and its passwords.
+
+internal import ApusAdmin
+internal import ApusConfiguration
+internal import ApusProtocol
+internal import ApusSystem
+internal import ArgumentParser
+
+struct Init: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "init",
+        _superCommandName: "apus",
+        abstract: "Writes one configuration for all nodes of a cluster, with a new secret and new passwords."
+    )
+
+    @Argument(help: "The folder for the files. Copy it to the same path on each machine.", completion: .directory)
+    var folder = "."
+    @Option(
+        parsing: .upToNextOption,
+        help: .init(
+            "Some nodes through which all find each other. (default: this machine only)",
+            valueName: "host[:port]"
+        )
+    )
+    var seeds: [String] = []
+    @Option(help: "The replicas of each primary. With fewer than 2, writes wait for no replica.") var replicas = 2
+    @Option(help: "The nodes that must have met before the cluster forms. (default: enough for three shards)")
+    var nodes: Int?
+    @Option(help: "The port for cluster clients. The console is 1000 higher, and the gateway 2000.") var port = 7000
+    @Option(help: .init("The memory of each node.", valueName: "size")) var maxmemory = "1gb"
+    @Option(help: .init("The continuous backup: file:///folder or s3://bucket/prefix.", valueName: "url"))
+    var archiveUrl: String?
+
+    private var leastNodes: Int { 3 * (replicas + 1) }
+
+    func validate() throws {
+        guard (0...100).contains(replicas) else { throw ValidationError("--replicas must be between 0 and 100.") }
+        guard (1...55_535).contains(port) else { throw ValidationError("--port must be between 1 and 55535.") }
+        guard nodes ?? leastNodes >= leastNodes else {
+            throw ValidationError(
+                "Three shards need \(leastNodes) nodes. For a smaller cluster, see --replicas, or single-shard.md in the manual."
+            )
+        }
+    }
+
+    func run() throws {
+        let base = Files.workingDirectory() ?? "."
+        let folder = folder == "." ? base : folder.hasPrefix("/") ? folder : "\(base)/\(folder)"
+        let (admin, app) = (randomID(), randomID())
+        let files = [
+            "apus.conf": try text(in: folder, adminPassword: admin, appPassword: app),
+            "cluster-secret": randomID() + randomID(),
+            "admin-password": admin, "app-password": app,
+        ]
+        if let name = files.keys.sorted().first(where: { Files.modificationTime("\(folder)/\($0)") != nil }) {
+            throw AdminError("\(folder)/\(name) exists, so no file was written. Name another folder.")
+        }
+        try Files.makeFolders(folder)
+        for (name, text) in files {
+            try Files.replace("\(folder)/\(name)", with: Array((text + "\n").utf8), mode: 0o600)
+        }
+        print("Wrote \(files.keys.sorted().joined(separator: ", ")) in \(folder).")
+        print("Start \(nodes ?? leastNodes) nodes with `apus server \(folder)/apus.conf`, each in a folder of its own.")
+        if archiveUrl == nil { print("Warning: the cluster has no backup until you set archive-url.") }
+        if replicas < 2 {
+            print("Warning: with fewer than 2 replicas there is no write quorum, so a failure can lose writes.")
+        }
+    }
+
+    private func text(in folder: String, adminPassword: String, appPassword: String) throws -> String {
+        let hosts =
+            seeds.isEmpty ? ["127.0.0.1"] : seeds.flatMap { $0.split { $0 == "," || $0 == " " }.map(String.init) }
+        let addresses = hosts.map { $0.contains(":") && !$0.hasSuffix("]") ? $0 : "\($0):\(port)" }
+        let isLocal = addresses.allSatisfy { $0.hasPrefix("127.0.0.1:") || $0.hasPrefix("localhost:") }
+        let replicaPassword = randomID()
+        return """
+            # All nodes share this file. Nodes on one machine need other ports, and each node needs its own `dir`.
+            bind \(isLocal ? "127.0.0.1" : "* -::*")
+            port \(port)
+            # The console and /metrics listen only on this machine, unless you set `http-bind`.
+            http-port \(port + 1000)
+            # On this port, the cluster looks like one server.
+            gateway-port \(port + 2000)
+
+            # The nodes form, heal and balance their cluster. Give each machine its `availability-zone`.
+            cluster-enabled yes
+            cluster-autopilot yes
+            \(try line("cluster-autopilot-nodes", ["\(nodes ?? leastNodes)"]))
+            cluster-autopilot-replicas \(replicas)
+            \(try line("cluster-seeds", addresses))
+            \(try line("cluster-secret-file", ["\(folder)/cluster-secret"]))
+            shutdown-on-sigterm failover
+
+            # A reply waits until so many replicas have the write, so that a failover loses none.
+            replica-write-quorum \(replicas >= 2 ? 1 : 0)
+            appendonly yes
+            \(try line("maxmemory", [maxmemory]))
+            \(try archiveUrl.map { try line("archive-url", [$0]) } ?? "# archive-url s3://bucket/prefix")
+
+            user default off
+            user admin on >\(adminPassword) ~* &* +@all
+            user app on >\(appPassword) ~* &* +@all -@admin -flushall -flushdb -swapdb -migrate
+            user replica on >\(replicaPassword) +psync +replconf +ping +cluster|syncslots
+            masteruser replica
+            masterauth \(replicaPassword)
+            """
+    }
+
+    /// Returns the line of a directive, or throws if a server would refuse its value.
+    private func line(_ name: String, _ values: [String]) throws -> String {
+        var trial = Configuration()
+        do {
+            try trial.change([(Array(name.utf8), Array(values.joined(separator: " ").utf8))], allowsProtected: true) {
+                _,
+                _,
+                _ in
+            }
+        } catch {
+            guard case .refused(_, let reason) = error else { throw error }
+            throw ValidationError("The value of \(name) is invalid: \(reason)")
+        }
+        let words = values.map { value in
+            let text = quoted(Array(value.utf8)).text
+            return text == "\"\(value)\"" && !value.isEmpty && !value.contains(where: " '".contains) ? value : text
+        }
+        return ([name] + words).joined(separator: " ")
+    }
+}
