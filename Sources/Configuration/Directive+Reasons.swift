@@ -44,7 +44,7 @@ extension Directive {
         case "rdma-bind", "rdma-completion-vector", "rdma-port", "rdma-rx-size": "Apus does not support RDMA"
         case "sanitize-dump-payload": "each value is always checked completely"
         case "vset-force-single-threaded-execution": "only long commands on vector sets get a thread of their own"
-        default: module(ofSetting: name).map { "it is a setting of the module \($0), which Apus does not have" }
+        default: module(ofSetting: name).map { "it is a setting of the module \($0) that Apus does not implement" }
         }
     }
 }

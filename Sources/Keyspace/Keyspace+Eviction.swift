@@ -24,6 +24,9 @@ public struct EvictionPolicy: Equatable, Sendable {
     public let isVolatileOnly: Bool
     /// The approximate number of keys that are examined for each eviction.
     public let sampleCount: Int
+    fileprivate var sparesTiered = false
+
+    fileprivate func spares(_ entry: Entry) -> Bool { sparesTiered && entry.cold?.holder.isOnDisk == true }
 
     public init(order: Order, isVolatileOnly: Bool, sampleCount: Int) {
         (self.order, self.isVolatileOnly, self.sampleCount) = (order, isVolatileOnly, sampleCount)
@@ -40,9 +43,11 @@ struct EvictionPosition {
 extension Keyspace {
     /// Evicts the sampled key that ranks first by `evictionPolicy`. `lazyFreeing` decides how its value is freed.
     ///
+    /// - Parameter sparesTiered: whether keys come last whose values are on the disk, because they free little memory.
     /// - Returns: whether a key was evicted.
-    public func evict() -> Bool {
-        guard let policy = evictionPolicy else { return false }
+    public func evict(sparesTiered: Bool = false) -> Bool {
+        guard var policy = evictionPolicy else { return false }
+        policy.sparesTiered = sparesTiered
         while hasCandidates(policy) {
             sampleKeys(policy)
             guard !evictionPool.isEmpty else { return false }  // No key may be evicted now (`isEligible`).
@@ -139,7 +144,7 @@ extension Keyspace {
             chain.forEachPosition { place in
                 if place.entry.hasExpiry { hasVolatile = true }
                 guard isEligible(place.entry, policy) else { return true }
-                sampling.keysLeft -= 1
+                if !policy.spares(place.entry) { sampling.keysLeft -= 1 }
                 offer(place.entry, slot: slot, in: database, policy)
                 return true
             }
@@ -175,6 +180,7 @@ extension Keyspace {
 
     /// The priority of `entry` for eviction. The highest is evicted first.
     private func priority(of entry: Entry, _ policy: EvictionPolicy) -> UInt64 {
+        if policy.spares(entry) { return 0 }
         switch policy.order {
         // Ranks by the time of the last access. The sum is unsigned, because the idle time may exceed the time since
         // 1970 if the machine's clock is wrong.

@@ -22,7 +22,8 @@ extension Keyspace {
         }
     }
 
-    func size(of entry: Entry) -> Int? {
+    /// The bytes of a string, or the elements of a collection. The value may be cold.
+    public func size(of entry: Entry) -> Int? {
         switch entry.type {
         case _ where entry.isCold: entry.type == .boxed ? nil : entry.cold?.size
         case .string: entry.string.byteCount

@@ -170,7 +170,8 @@ public final class Keyspace {
     }
 
     deinit {
-        refreeze(mayPromote: false)
+        var room = 0
+        refreeze(room: &room)
         onChange = nil
         observers = []
         freeRetiredTables()

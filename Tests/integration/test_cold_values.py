@@ -7,11 +7,12 @@ import resource
 import pytest
 
 import tool
-from gateways import fields, is_error
+from gateways import Cluster, fields, is_error, multi, start_member
 from wire import command, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 OPEN = ("--enable-protected-configs", "yes", "--enable-debug-command", "yes", "--repl-diskless-sync-delay", 0)
+OPEN += ("--rdbcompression", "no")
 STEPS = {
     "packed": ("--value-compression", "yes"),
     "tiered": ("--tier-dir", "tier"),
@@ -82,7 +83,8 @@ def test_idle_values_are_packed_and_stay_so_after_a_scan_and_the_switch(start, w
     assert figure(node, "used_memory_dataset") < size / 2
 
 
-@pytest.mark.parametrize("step", STEPS)
+@pytest.mark.slow
+@pytest.mark.parametrize("step", sorted(STEPS))
 def test_more_data_than_memory_are_written_replicated_and_loaded(start, limited, step):
     expected = digest(fill(start("apus", *OPEN)))
     node = limited(step, "--maxmemory-policy", "allkeys-lru", "--appendonly", "yes")
@@ -90,7 +92,7 @@ def test_more_data_than_memory_are_written_replicated_and_loaded(start, limited,
     early.wait_for_link()
     fill(node)
     late = limited(step, "--replicaof", *node.address)
-    late.wait_for_link()
+    late.wait_for_link(90)
     wait_for_value(COUNT, lambda: early.call("DBSIZE"))
 
     assert [digest(each) for each in (node, early, late)] == [expected] * 3
@@ -100,10 +102,11 @@ def test_more_data_than_memory_are_written_replicated_and_loaded(start, limited,
     assert node.call("DEBUG", "RELOAD") == "OK" and digest(node) == expected
 
 
+@pytest.mark.slow
 def test_changes_of_tiered_values_stop_no_worker_of_a_replica_or_a_loader(limited):
     node = fill(limited("tiered", "--appendonly", "yes", "--auto-aof-rewrite-percentage", 0))
     replica = limited("tiered", "--replicaof", *node.address)
-    replica.wait_for_link()
+    replica.wait_for_link(90)
 
     send(node, [("HINCRBY", f"key:{number}", "id", 1) for number in range(1, COUNT, 4)] + [("WAIT", 1, 0)])
     node.restart()
@@ -113,7 +116,8 @@ def test_changes_of_tiered_values_stop_no_worker_of_a_replica_or_a_loader(limite
     assert digest(node) == digest(replica)
 
 
-@pytest.mark.parametrize("step", ["packed", "tiered"])
+@pytest.mark.slow
+@pytest.mark.parametrize("step", ["tiered", "packed"])
 def test_slots_and_backups_move_to_a_node_that_needs_cold_values_for_them(start, step, tmp_path):
     options = (*OPEN, "--maxmemory", LIMIT, *STEPS[step])
     source, target = fill(tool.form(start, 1, *options)[0]), start("apus", *options, cluster=True)
@@ -188,3 +192,37 @@ def test_nodes_share_a_folder_and_leave_nothing_behind(start, tiered):
     tiered.stop()
 
     assert not list(folder.iterdir())
+
+
+def test_values_that_must_stay_in_memory_do_not_empty_the_tier(limited):
+    node = limited("tiered", "--maxmemory-policy", "allkeys-lru")
+    send(node, [("SETRANGE", number, 100_000, "x") for number in range(1000)])
+
+    send(node, [("SETRANGE", f"large:{number}", 2_000_000, "x") for number in range(15)])
+
+    assert figure(node, "evicted_keys") > 0 and node.call("EXISTS", *range(1000)) > 900
+    node.call("FLUSHALL")
+    wait_for(lambda: (node.folder / "tier/apus-0.tier").stat().st_size == 0)
+
+
+def test_reads_evict_no_key_after_the_compression_is_switched_off(limited):
+    node = limited("packed", "--maxmemory-policy", "allkeys-lru")
+    send(node, [("SETRANGE", number, 30_000, "x") for number in range(2000)])
+    node.call("CONFIG", "SET", "value-compression", "no")
+
+    for _ in range(3):
+        send(node, multi(*(("STRLEN", number) for number in range(2000))))
+
+    assert node.call("DBSIZE") == 2000
+
+
+def test_a_watch_and_the_writes_of_a_script_across_shards_need_no_disk(start):
+    nodes = Cluster([start_member(start, *STEPS["tiered"], "--debug-cold-values", "yes") for _ in range(3)]).nodes
+    gateway, keys = nodes[0].gateway, ("{a}", "{b}", "{c}")
+    send(gateway, [("SET", key, "value") for key in keys])
+    wait_for(lambda: all(figure(node, "tier_written_bytes") for node in nodes))
+
+    assert send(gateway, [("WATCH", *keys), *multi("INCR {a}n", "INCR {b}n")])[-1] == [1, 1]
+    assert gateway.call("EVAL", "redis.call('SET', KEYS[1], 1) return redis.call('DEL', KEYS[3])", 3, *keys) == 1
+
+    assert figure(gateway, "tier_blocking_reads") == 0

@@ -26,8 +26,8 @@ final class Drive: Sendable {
     let fetchSignal = Semaphore()
     private let disk: any TierDisk
     private let warn: @Sendable (String) -> Void
-    /// A queue as two stacks.
-    private let fetches = Mutex<(new: [Fetch], old: [Fetch])>(([], []))
+    /// The two queues take turns.
+    private let fetches = Mutex((urgent: Queue(), ahead: Queue(), isTurnOfUrgent: true))
     private let facts = Mutex((counters: TierCounters(), settings: ColdSettings(), fileBytes: 0))
 
     private static let attemptCount = 3
@@ -74,6 +74,13 @@ final class Drive: Sendable {
         return extent
     }
 
+    /// Gives the free end of the file back to the file system. Thread: the one that writes.
+    func trim() {
+        guard case let end = pages.endOffset, fileBytes - end > fileBytes / 16 else { return }
+        disk.truncate(to: end)
+        facts.withLock { $0.fileBytes = end }
+    }
+
     private func access(_ body: () throws(SystemError) -> Void) throws(SystemError) {
         if case let delay = settings.diskDelayMilliseconds, delay > 0 { usleep(UInt32(delay * 1000)) }
         do { try body() } catch { throw noted(error) }
@@ -102,19 +109,34 @@ final class Drive: Sendable {
 
     // MARK: Fetches
 
-    func begin(_ fetch: Fetch) {
+    func begin(_ fetch: Fetch, isAhead: Bool) {
         count { $0.fetchCount += 1 }
-        fetches.withLock { $0.new.append(fetch) }
+        fetches.withLock { if isAhead { $0.ahead.push(fetch) } else { $0.urgent.push(fetch) } }
         fetchSignal.signal()
     }
 
     /// Returns false if no fetch was waiting.
     func fetchNext() -> Bool {
-        let fetch = fetches.withLock { queue in
-            if queue.old.isEmpty { queue = (new: queue.old, old: queue.new.reversed()) }
-            return queue.old.popLast()
+        let fetch = fetches.withLock { queues in
+            queues.isTurnOfUrgent.toggle()
+            return (queues.isTurnOfUrgent ? queues.urgent.pop() : nil) ?? queues.ahead.pop() ?? queues.urgent.pop()
         }
         fetch?.run()
         return fetch != nil
+    }
+}
+
+private struct Queue {
+    private var new: [Fetch] = []
+    private var old: [Fetch] = []
+
+    mutating func push(_ fetch: Fetch) { new.append(fetch) }
+
+    mutating func pop() -> Fetch? {
+        if old.isEmpty {
+            swap(&new, &old)
+            old.reverse()
+        }
+        return old.popLast()
     }
 }

@@ -24,6 +24,9 @@ final class PageMap: Sendable {
 
     var usedBytes: Int { state.withLock { $0.usedCount } * Self.pageByteCount }
 
+    /// No page from this byte on is in use.
+    var endOffset: Int { state.withLock { $0.end } * Self.pageByteCount }
+
     /// Returns pages in as few runs as possible. The file grows beyond `byteLimit` only if it has no free page.
     func allocate(_ byteCount: Int, below byteLimit: Int) -> Extent {
         let runs = state.withLock { state in

@@ -199,7 +199,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
 
     // MARK: Fetching
 
-    override func fetch(_ body: Bytes) -> (any ColdFetch)? {
+    override func fetch(_ body: Bytes, isAhead: Bool) -> (any ColdFetch)? {
         let number = body.word16(at: 0)
         let (known, isWritten) = state.withLock { ($0.loadings[number]?.fetch, $0.extent != nil) }
         if let known { return known }
@@ -207,7 +207,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
         addReferences(1, to: number)
         let fetch = Fetch(number, of: self)
         state.withLock { $0.loadings[number] = Loading(fetch: fetch) }
-        drive.begin(fetch)
+        drive.begin(fetch, isAhead: isAhead)
         return fetch
     }
 

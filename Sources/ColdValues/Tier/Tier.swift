@@ -4,6 +4,7 @@ internal import ApusConfiguration
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem
+internal import Glibc
 internal import Synchronization
 
 /// Thread: any. One thread calls `work` and `tick`.
@@ -23,6 +24,8 @@ final class Tier: Sendable {
         var all: [ObjectIdentifier: Segment] = [:]
         /// The next ones to compact. The last has the most dead bytes.
         var sparse: [Segment] = []
+        /// The ticks for which a segment is passed over after a failed read, so that the others get their turn.
+        var unreadable: [ObjectIdentifier: Int] = [:]
     }
 
     let drive: Drive
@@ -94,6 +97,8 @@ final class Tier: Sendable {
             if drive.settings.freezesAtOnce { seal(&state) }
         }
         for segment in written.withLock({ $0.all.values.filter { $0.deadShare == 1 } }) { try? compact(segment) }
+        drive.trim()
+        written.withLock { $0.unreadable = $0.unreadable.compactMapValues { $0 > 1 ? $0 - 1 : nil } }
     }
 
     /// Writes or compacts one segment. Returns whether more can be done at once.
@@ -124,15 +129,23 @@ final class Tier: Sendable {
         else { return false }
         let segment = written.withLock { written in
             if written.sparse.isEmpty {
-                let shares = written.all.values.map { (segment: $0, share: $0.deadShare) }.filter {
+                let shares = written.all.filter { written.unreadable[$0.key] == nil }.values.map {
+                    (segment: $0, share: $0.deadShare)
+                }.filter {
                     $0.share >= Self.leastDeadShare
                 }
                 written.sparse = shares.sorted { $0.share < $1.share }.suffix(1 + written.all.count / 64).map(\.segment)
             }
             return written.sparse.popLast()
         }
-        guard let segment else { return false }
-        try compact(segment)
+        guard let segment else {
+            // Writers must not wait for dead bytes that no compaction can free.
+            guard written.withLock({ $0.unreadable.isEmpty }) else {
+                throw SystemError("a segment cannot be compacted", code: EIO)
+            }
+            return false
+        }
+        do { try compact(segment) } catch { written.withLock { $0.unreadable[ObjectIdentifier(segment)] = 10 } }
         return true
     }
 

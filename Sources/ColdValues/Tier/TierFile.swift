@@ -10,6 +10,7 @@ package protocol TierDisk: Sendable {
     func read(_ range: Range<Int>, appendingTo bytes: inout [UInt8]) throws(SystemError)
     /// `offset` is the start of a page. The rest of the last page may be overwritten.
     func write(_ bytes: Bytes, at offset: Int) throws(SystemError)
+    func truncate(to byteCount: Int)
 }
 
 /// Memory: owns its descriptor.
@@ -68,6 +69,9 @@ final class TierFile: TierDisk {
             try transfer(count) { unsafe pwrite(file, buffer + $0, count - $0, offset + start + $0) }
         }
     }
+
+    /// After a failure, the file only keeps its space.
+    func truncate(to byteCount: Int) { _ = ftruncate(file, byteCount) }
 
     /// Repeats `call` with the number of bytes that are done, until these are `count`.
     private func transfer(_ count: Int, _ call: (Int) -> Int) throws(SystemError) {

@@ -102,6 +102,7 @@ public enum KeyCommands {
         arity: .atLeast(2),
         keys: .all(from: 1, [.readOnly]),
         flags: [.readonly, .fast],
+        traits: .ignoresValues,
         routing: .split(.sum),
         group: .generic,
         since: "3.2.1",
@@ -113,7 +114,10 @@ public enum KeyCommands {
         let notesAccess = exchange(&call.notesAccess, with: true)
         defer { call.notesAccess = notesAccess }
         var count = 0
-        for index in 1..<call.arguments.count where call.read(call.key(index)) != nil { count += 1 }
+        for index in 1..<call.arguments.count {
+            let key = call.key(index)
+            if call.peek(key) != nil, call.lookUpKey(key) != nil { count += 1 }
+        }
         call.reply.integer(count)
     }
 

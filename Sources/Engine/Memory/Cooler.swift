@@ -28,6 +28,8 @@ public final class Cooler {
     private var outcome = Outcome.enough
     private var exhausted = PartitionSet.none
     private var nextPartition = 0
+    /// The most room since `exhausted` was last cleared for growth.
+    private var greatestRoom = Int.min
     private var hasRoomOnDisk = false
     /// Whether every command must take the slow path.
     private var seesAllCommands = false
@@ -35,6 +37,9 @@ public final class Cooler {
     private var usedKeys: [KeyName] = []
 
     private static let sliceMicroseconds: Int64 = 200
+    private static let notableGrowth = 16 << 10
+    /// The usual memory of a key whose value is on the disk.
+    private static let tieredKeyBytes = 80
 
     init(_ executor: Executor) { (self.executor, core) = (executor, executor.core) }
 
@@ -59,7 +64,7 @@ public final class Cooler {
     }
 
     func verdict(on work: WorkUnit) -> Verdict {
-        if outcome.makesRoom, core.memory.roomBeforeCooling < 0, !work.flags.isDisjoint(with: [.denyoom, .runsScript]) {
+        if outcome.makesRoom, core.memory.roomBeforeCooling < 0, mayNeedMemory(work) {
             return .postpone(.busy)
         }
         guard executor.settings.cold.freezesAtOnce else { return fetcher?.verdict(on: work) ?? .run }
@@ -71,6 +76,12 @@ public final class Cooler {
         return verdict
     }
 
+    /// Even a command that removes elements makes its value hot.
+    private func mayNeedMemory(_ work: WorkUnit) -> Bool {
+        guard !work.flags.isDisjoint(with: [.write, .mayReplicate]) else { return false }
+        return work.flags.contains(.denyoom) || work.contains { !$0.keys.isEmpty && $0.readsValues($1) }
+    }
+
     /// Begins the reads for the requests behind one that waits for the disk, so that a pipeline waits once.
     func readAhead(_ input: Bytes, for session: Session) { fetcher?.readAhead(input, for: session) }
 
@@ -78,8 +89,14 @@ public final class Cooler {
     @inline(never)
     func refreeze() {
         let call = executor.call
+        var roomLeft: Int?
         call.hold.set.forEach { partition in
-            call.hold.withKeyspace(ofSlot: partition) { $0.refreeze(mayPromote: mayPromote) }
+            call.hold.withKeyspace(ofSlot: partition) { keyspace in
+                guard keyspace.hasThawedValues else { return }
+                var room = roomLeft ?? roomForPromotions
+                keyspace.refreeze(room: &room)
+                roomLeft = room
+            }
         }
         guard !usedKeys.isEmpty, let store else { return }
         for name in exchange(&usedKeys, with: []) {
@@ -92,8 +109,8 @@ public final class Cooler {
         }
     }
 
-    private var mayPromote: Bool {
-        !executor.settings.cold.freezesAtOnce && core.memory.roomBeforeCooling > core.memory.coolingReserve / 2
+    private var roomForPromotions: Int {
+        executor.settings.cold.freezesAtOnce ? -1 : core.memory.roomBeforeCooling - core.memory.coolingReserve / 2
     }
 
     /// No partition may be locked.
@@ -111,6 +128,11 @@ public final class Cooler {
         guard let store, core.memory.roomBeforeCooling < core.memory.coolingReserve else { return note(.enough) }
         if exchange(&hasRoomOnDisk, with: store.hasRoomOnDisk) != hasRoomOnDisk { exhausted = .none }
         guard store.packs || hasRoomOnDisk else { return note(.exhausted) }
+        // New values may have arrived in any partition.
+        greatestRoom = max(greatestRoom, core.memory.roomBeforeCooling)
+        if greatestRoom - core.memory.roomBeforeCooling > Self.notableGrowth {
+            (exhausted, greatestRoom) = (.none, .min)
+        }
         guard !executor.isStalled else { return note(exhausted == core.partitions.all ? .exhausted : .waiting) }
         let deadline = core.ticks.now() &+ core.ticks.ticks(microseconds: Self.sliceMicroseconds)
         var busy = PartitionSet.none
@@ -138,6 +160,12 @@ public final class Cooler {
         if exchange(&outcome, with: new) != new, new == .exhausted { core.memory.coldRoom = 0 }
         seesAllCommands = new.makesRoom && core.memory.roomBeforeCooling < 0 || executor.settings.cold.freezesAtOnce
         return new
+    }
+
+    /// Whether it is neither the space on the disk nor the memory of these keys that is short.
+    var sparesTieredKeys: Bool {
+        guard let store, hasRoomOnDisk || store.tierFailure != nil else { return false }
+        return store.tiered.valueCount * Self.tieredKeyBytes < core.memory.roomWithoutKeys / 2
     }
 
     // MARK: Maintenance

@@ -112,7 +112,10 @@ public final class Evictor {
             executor.snapshot?.cancel()
             keyspace.endSnapshot()
         }
-        guard keyspace.hasGarbage else { return core.memory.mayHaveImports || keyspace.evict() }
+        guard keyspace.hasGarbage else {
+            return core.memory.mayHaveImports
+                || keyspace.evict(sparesTiered: executor.settings.hasColdValues && executor.cooler.sparesTieredKeys)
+        }
         _ = keyspace.collectGarbage(budget: 200)
         return true
     }

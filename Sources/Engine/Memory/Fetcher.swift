@@ -54,19 +54,30 @@ final class Fetcher {
     private static let mostAttempts = 8
     private static let requestsAhead: Int64 = 1024
     private static let bytesAhead = 1 << 20
+    /// One command may read so many bytes even if `maxmemory` is less.
+    private static let bytesOfAnyCommand = 256 << 20
 
     init(_ executor: Executor) { (self.executor, partitions) = (executor, executor.core.partitions) }
 
     /// The partitions of the work must be locked.
     func verdict(on work: WorkUnit) -> Verdict {
         let (call, id) = (executor.call, work.session.id)
-        var needed: [any ColdFetch] = []
+        var values: [ColdValue] = []
         work.forEachKey(selected: call.database, of: partitions) { key, database in
             guard call.hold.covers(slot: key.slot),
-                let fetch = fetch(key, in: database, of: call.keyspace(of: key))?.fetch
+                let cold = call.keyspace(of: key).storedEntry(of: key, in: database)?.cold
             else { return }
-            needed.append(fetch)
+            values.append(cold)
         }
+        if executor.origin.isClient, values.count > 1, isTooLarge(values) {
+            return .refuse(
+                CommandRefusal(
+                    .outOfMemory,
+                    "OOM The values of this command are larger than maxmemory. Use fewer keys at a time."
+                )
+            )
+        }
+        let needed = values.compactMap { $0.holder.fetch($0.body, isAhead: false) }
         guard !needed.isEmpty else { return .run }
         let former = waits[id]
         if former?.countdown.isRunning == true { return .postpone(.disk) }
@@ -88,6 +99,14 @@ final class Fetcher {
         return .postpone(.disk)
     }
 
+    /// A command has all its values in memory at once. It may name a key many times.
+    private func isTooLarge(_ values: [ColdValue]) -> Bool {
+        let limit = max(executor.core.memory.coolingLimit ?? .max, Self.bytesOfAnyCommand)
+        guard values.reduce(0, { $0 + $1.plainBytes }) > limit else { return false }
+        let sizes = Dictionary(values.map { (unsafe UInt(bitPattern: $0.body.base), $0.plainBytes) }) { $1 }
+        return sizes.values.reduce(0, +) > limit
+    }
+
     /// The keys that a transaction across shards now reserves stay hot, so that its commit cannot fail or wait.
     private func thawValues(of work: WorkUnit) {
         let call = executor.call
@@ -98,7 +117,7 @@ final class Fetcher {
 
     private func fetch(_ key: Key, in database: Int, of keyspace: Keyspace) -> (fetch: any ColdFetch, byteCount: Int)? {
         guard let cold = keyspace.storedEntry(of: key, in: database)?.cold else { return nil }
-        return cold.holder.fetch(cold.body).map { ($0, cold.plainBytes) }
+        return cold.holder.fetch(cold.body, isAhead: true).map { ($0, cold.plainBytes) }
     }
 
     // MARK: Reading ahead

@@ -138,6 +138,14 @@ package struct ShardAccess {
         }
     }
 
+    /// Like `withEntry`, but the value may be cold, and must not be read.
+    package func withKeyEntry<Result>(_ name: KeyName, _ body: (Entry, Keyspace) -> Result) -> Result? {
+        withKey(name) { key in
+            let keyspace = executor.call.keyspace(of: key)
+            return keyspace.lookUpKey(key, in: name.database).map { body($0, keyspace) }
+        }
+    }
+
     package func contains(_ name: KeyName) -> Bool {
         withKey(name) { executor.call.keyspace(of: $0).contains($0, in: name.database) }
     }

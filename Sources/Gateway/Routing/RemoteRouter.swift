@@ -103,8 +103,8 @@ final class RemoteRouter: SessionRouter {
     private func hasKey(of command: Command, _ arguments: Arguments) -> Bool {
         let needed = command.leastMovedCount(arguments)
         return command.allKeyPositions(in: arguments).contains {
-            shard.withEntry(KeyName(arguments[$0].array, in: session.database)) { entry, keyspace in
-                entry.type != .list || ListValue(entry: entry, keyspace: keyspace).count >= needed
+            shard.withKeyEntry(KeyName(arguments[$0].array, in: session.database)) { entry, keyspace in
+                entry.type != .list || keyspace.size(of: entry) ?? 0 >= needed
             } == true
         }
     }

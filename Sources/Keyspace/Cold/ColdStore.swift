@@ -9,6 +9,9 @@ public protocol ColdStore: AnyObject, Sendable {
     var hasTier: Bool { get }
     /// Whether the tier takes values, now or in a moment.
     var hasRoomOnDisk: Bool { get }
+    /// Why the tier takes no values although it is not full.
+    var tierFailure: String? { get }
+    var tiered: ColdTally { get }
     /// The store's own memory, as far as it grows with the number of values.
     var overheadBytes: Int { get }
     /// The estimated plain bytes that fit besides the present data, if more values become cold.
@@ -49,7 +52,9 @@ open class ColdHolder: @unchecked Sendable {
     }
 
     /// Begins to load a value, so that `read` need not wait while the result is kept. Returns nil if it is in memory.
-    open func fetch(_ body: Bytes) -> (any ColdFetch)? { nil }
+    ///
+    /// - Parameter isAhead: whether a later request needs it. Such reads cannot crowd out those of other clients.
+    open func fetch(_ body: Bytes, isAhead: Bool) -> (any ColdFetch)? { nil }
 
     open func addReferences(_ change: Int, to body: Bytes) {}
 }

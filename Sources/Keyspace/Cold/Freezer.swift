@@ -24,7 +24,9 @@ public final class Freezer {
     private var meanColdness = 0
     /// The keys that were examined in vain. Saved bytes pay it off, so the search costs in proportion to its gain.
     private var debt = 0
+    /// Above this debt, a value is taken however often it is used.
     private var desperateDebt = 0
+    private var lastUsedBytes = 0
     /// A search while the disk is full says nothing about one while it has room, so each has its own debt.
     private var otherDebt = 0
     private var hasRoomOnDisk = false
@@ -60,6 +62,9 @@ public final class Freezer {
     public func relieve(into store: any ColdStore) -> Progress {
         if keyspace.hasGarbage, keyspace.collectGarbage(budget: 200) { return .working }
         if exchange(&hasRoomOnDisk, with: store.hasRoomOnDisk) != hasRoomOnDisk { swap(&debt, &otherDebt) }
+        // New data may be candidates.
+        debt = max(0, debt - max(0, keyspace.usedBytes - lastUsedBytes))
+        defer { lastUsedBytes = keyspace.usedBytes }
         desperateDebt = keyCount
         let (usedBytes, greatestDebt) = (keyspace.usedBytes, 3 * desperateDebt + 1)
         for _ in 0..<8 {

@@ -34,19 +34,17 @@ extension Keyspace {
         thawed.append(ThawedValue(cold: entry, key: key, database: database, plain: plain))
     }
 
+    public var hasThawedValues: Bool { !thawed.isEmpty }
+
     /// Gives the values that lookups have thawed their cold form again. The caller must not hold an `Entry`.
     ///
-    /// - Parameter mayPromote: whether there is room for values that are read often.
-    @inline(__always)
-    public func refreeze(mayPromote: @autoclosure () -> Bool) {
-        if !thawed.isEmpty, !hasUndoLog { refreezeAll(mayPromote: mayPromote()) }
-    }
-
-    @inline(never)
-    private func refreezeAll(mayPromote: Bool) {
+    /// - Parameter room: the memory for values that are read often and stay hot. It is lowered by their size.
+    public func refreeze(room: inout Int) {
+        guard !hasUndoLog else { return }
         for value in thawed {
             guard let cold = value.cold.cold else { continue }
-            let isPromoted = cold.noteRead(at: clock) ?? .max <= Self.promotionSeconds && mayPromote
+            let isPromoted = cold.noteRead(at: clock) ?? .max <= Self.promotionSeconds && cold.plainBytes <= room
+            if isPromoted { room -= cold.plainBytes }
             guard !isPromoted, let place = storedPlace(of: value.key, in: value.database), case let entry = place.entry,
                 entry.type == cold.type, entry.encoding == cold.encoding, entry.hasPlainForm, !isPinned(entry),
                 entry.box?.type == cold.boxedType,

@@ -36,6 +36,8 @@ public final class EntryBatch: @unchecked Sendable {
         entries.append((database, copy))
         // A boxed value shares its memory with the original. A large one only fills the batch.
         byteCount += copy.type == .boxed ? min(copy.usedBytes, 64 << 10) : copy.usedBytes
+        // A cold value takes little memory, but a snapshot can be paused or cancelled only between two batches.
+        byteCount += (copy.cold?.plainBytes ?? 0) / 128
     }
 
     /// Visits the copies, database by database. Cold values are unpacked and read on this thread.

@@ -282,7 +282,7 @@ extension Keyspace {
                         return true
                     }
                     step.batch.append(copyOf: entry, in: walk.database, of: self)
-                    step.budget -= entry.usedBytes / 512
+                    step.budget -= entry.usedBytes / 512 + (entry.cold?.plainBytes ?? 0) / 4096
                 }
                 step.marks.append(mark)
                 return true

@@ -55,7 +55,7 @@ public final class UndoLog {
 
     /// Must be called before a key is created, changed or removed. If the key has expired, it is removed for good.
     public func protect(_ key: Key, in database: Int, of keyspace: Keyspace) {
-        let entry = keyspace.find(key, in: database, writing: true)?.entry
+        let entry = keyspace.findKey(key, in: database, writing: true)?.entry
         guard index(of: key, in: database) == nil else {
             if let entry, let journal = journal(of: entry), journal.isDearerThanCopy() {
                 keyspace.replaceByCopy(key, in: database)

@@ -24,6 +24,10 @@ package final class SimulatedDisk: TierDisk {
 
     package var byteCount: Int { state.withLock { $0.bytes.count } }
 
+    package func truncate(to byteCount: Int) {
+        state.withLock { $0.bytes.removeLast(max(0, $0.bytes.count - byteCount)) }
+    }
+
     package func read(_ range: Range<Int>, appendingTo bytes: inout [UInt8]) throws(SystemError) {
         guard fault != .failsReads else { throw SystemError("read", code: EIO) }
         bytes += state.withLock { $0.bytes[range] }

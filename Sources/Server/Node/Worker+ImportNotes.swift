@@ -51,7 +51,7 @@ extension Worker {
                 guard current.migration.slots.contains(key.slot) else { return }
                 executor.withPartitions(.only(core.partitions.partition(ofSlot: key.slot))) {
                     let keyspace = executor.call.keyspace(of: key)
-                    guard let entry = keyspace.lookUp(key, in: database, touching: false) else { return }
+                    guard let entry = keyspace.lookUpKey(key, in: database) else { return }
                     note.apply(to: entry, in: keyspace)
                 }
             }

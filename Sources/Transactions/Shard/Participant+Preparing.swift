@@ -17,7 +17,7 @@ extension Participant {
         let transfers = request.isHome ? [] : request.subtransaction.transfers
         var vote = StepAnswer.Vote()
         for transfer in transfers {
-            let byteCount = shard.withEntry(transfer.key) { $1.memoryUsage(of: $0) }
+            let byteCount = shard.withKeyEntry(transfer.key) { $1.memoryUsage(of: $0) }
             if transfer.need == .value { vote.byteCount += byteCount ?? 0 }
         }
         guard vote.byteCount <= request.copyByteLimit else { return .tooLarge }
@@ -29,7 +29,7 @@ extension Participant {
         vote.transfers = transfers.map(fill)
         vote.isOutOfMemory = !transfers.isEmpty && shard.isOutOfMemory
         for key in request.subtransaction.isWatched ? session.watchedKeys : [] {
-            let expiry = shard.withEntry(key) { entry, _ in entry.expiry ?? .max }
+            let expiry = shard.withKeyEntry(key) { entry, _ in entry.expiry ?? .max }
             vote.validUntil = min(vote.validUntil, expiry ?? .max)
         }
         return .vote(vote)
@@ -54,7 +54,7 @@ extension Participant {
     }
 
     func byteCount(of keys: [KeyName]) -> Int {
-        keys.reduce(0) { sum, name in sum + (shard.withEntry(name) { $1.memoryUsage(of: $0) } ?? 0) }
+        keys.reduce(0) { sum, name in sum + (shard.withKeyEntry(name) { $1.memoryUsage(of: $0) } ?? 0) }
     }
 
     func fill(_ transfer: KeyTransfer) -> KeyTransfer {
