@@ -13,6 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integratio
 
 import charts
 from archiving import archiving
+from cold_values import cold_values
 from autopilot import autopilot
 from commands import commands
 from comparison import PEERS, SERVERS, Report
@@ -69,6 +70,7 @@ PARTS = {
     "growth": growth,
     "persistence": lambda *setting: Durability(*setting).persistence(),
     "archive": archiving,
+    "cold": cold_values,
     "tls": lambda *setting: Encryption(*setting).tls(),
     "secret": secret,
     "replication": lambda *setting: Replication(*setting).replication(),
