@@ -158,8 +158,17 @@ def test_an_index_finds_cold_documents(limited):
 
     node.call("FT.CREATE", "ids", "SCHEMA", "id", "NUMERIC")
 
-    expected = [1, b"key:5", [b"name", b"user 5"]]
-    wait_for_value(expected, lambda: node.call("FT.SEARCH", "ids", "@id:[5 5]", "RETURN", 1, "name"), 30)
+    query, expected = ("FT.SEARCH", "ids", "@id:[5 5]", "RETURN", 1, "name"), [1, b"key:5", [b"name", b"user 5"]]
+    wait_for_value(expected, lambda: node.call(*query), 30)
+
+
+def test_queries_make_a_document_hot(start):
+    node = fill(start("apus", *STEPS["packed"], "--cold-after", 0), 2)
+    node.call("FT.CREATE", "ids", "SCHEMA", "id", "NUMERIC")
+    wait_for_value(2, lambda: figure(node, "packed_values"))
+    node.call("CONFIG", "SET", "value-compression", "no")
+
+    wait_for(lambda: node.call("FT.SEARCH", "ids", "*")[0] and figure(node, "packed_values") == 1)
 
 
 def test_a_slow_read_delays_no_other_client_and_sees_its_write(tiered):

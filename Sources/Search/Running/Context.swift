@@ -106,23 +106,20 @@ private struct Reading {
         let name = row.key
         return try name.withBytes { name -> Int? in
             let key = call.key(of: name)
-            let (keyspace, entry) = (call.keyspace(of: key), call.keyspace(of: key).storedEntry(of: key, in: 0))
+            let keyspace = call.keyspace(of: key)
+            // A document that queries read often becomes hot.
+            keyspace.thaw(key, in: 0)
+            let entry = keyspace.storedEntry(of: key, in: 0)
             guard entry?.isLent != true else { return nil }
             rest.removeFirst()
-            let isDocument = try entry.map { entry in
-                try keyspace.withValue(of: entry) { entry -> Bool in
-                    guard let document = StoredDocument(entry, in: keyspace, isJSON: isJSON) else { return false }
-                    try fill(&row, document)
-                    return true
-                }
-            }
-            guard isDocument == true else {
+            guard let document = entry.flatMap({ StoredDocument($0, in: keyspace, isJSON: isJSON) }) else {
                 // The key may live on in another shard, which has not counted it.
                 if let map = call.executor.slotMap, !map.holds(key.slot) || map.migrationTarget(of: key.slot) != nil {
                     throw SearchError.slotsChanged
                 }
                 return 0
             }
+            try fill(&row, document)
             let byteCount = row.byteCount
             try budget.hold(byteCount)
             done.append(row)
