@@ -62,6 +62,27 @@ import Testing
         #expect(catalog.windows == [0..<12_000] && catalog.endsWithHole)
     }
 
+    @Test func `follows a primary that wins its slots back`() {
+        let first = timeline(
+            1,
+            0..<20,
+            claims: [0: Claim(owning: Self.all, epoch: 1), 5: Claim(), 9: Claim(owning: Self.all, epoch: 3)]
+        )
+        let brief = timeline(2, 5..<7, after: (1, 5), claims: [0: Claim(owning: Self.all, epoch: 2)])
+        #expect(Catalog([first]).windows == [0..<20_000])
+        #expect([6, 8, 15].map { legs(Catalog([first, brief]), at: $0) } == [[[2]], [[1]], [[1]]])
+    }
+
+    @Test func `uses a restarted primary only when it serves again`() {
+        let waiting = timeline(2, 11..<13, after: (1, 3), claims: [0: Claim()])
+        let serving = timeline(3, 14..<20, after: (2, 5), claims: [0: Claim(), 16: Claim(owning: Self.all)])
+        #expect(
+            [12, 15, 17].map { legs(Catalog([timeline(1, 0..<10), waiting, serving]), at: $0) } == [
+                [[1]], [[1]], [[3]],
+            ]
+        )
+    }
+
     @Test func `ends where the slowest shard ends`() {
         let catalog = Catalog([
             timeline(1, 0..<9, claims: [0: Claim(owning: Self.low)]),

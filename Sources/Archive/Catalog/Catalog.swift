@@ -140,9 +140,12 @@ package struct Catalog: Sendable {
 
     /// Returns when another timeline has taken the shard over, and how long it knows the log of this one to be.
     func successor(of timeline: ArchivedTimeline) -> (time: Int64, predecessorEnd: Int64)? {
-        // A replaced primary that restarts may begin a timeline, too, but has an older epoch.
-        takeovers(from: timeline).filter {
-            $0.note.claim.epoch > 0 || timeline.lastTime - $0.note.time <= Self.handOverMilliseconds
+        // A primary can win its slots back, and go on with its timeline. A replaced one that restarts may begin a
+        // timeline, too, but has an older epoch.
+        takeovers(from: timeline).filter { takeover in
+            let (epoch, time) = (takeover.note.claim.epoch, takeover.note.time)
+            guard !timeline.notes.contains(where: { $0.time > time && $0.claim.epoch > epoch }) else { return false }
+            return epoch > 0 || timeline.lastTime - time <= Self.handOverMilliseconds
         }
         .max { ($0.note.claim.epoch, $1.note.time) < ($1.note.claim.epoch, $0.note.time) }
         .map { ($0.note.time, $0.predecessorEnd) }

@@ -91,7 +91,18 @@ extension Catalog {
                 $0.formUnion(givenSlots(of: $1, before: time - Self.toleranceMilliseconds))
             }
         assign { holder in nextOwned(by: holder).intersection(given) }
+        assign(regainedSlots)
         return open.isEmpty && !isOutranked(holders, at: time) ? holders : nil
+    }
+
+    /// The slots of a primary that has stepped down, and is elected again before it has got a change from its successor.
+    private func regainedSlots(of holder: Holder) -> SlotSet {
+        guard holder.note.claim.isEmpty, let notes = timelines[holder.coverage.timeline]?.notes,
+            let before = notes.lastIndex(where: { $0.serial < holder.note.serial && !$0.claim.isEmpty }),
+            let after = notes.firstIndex(where: { $0.serial > holder.note.serial && !$0.claim.isEmpty }),
+            notes[after].serial - notes[before].serial == after - before
+        else { return SlotSet() }
+        return notes[before].claim.owned.intersection(notes[after].claim.owned)
     }
 
     /// The slots that the successor of a holder owns at first, or soon after.
