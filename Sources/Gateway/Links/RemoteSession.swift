@@ -1,6 +1,7 @@
 // The owner's end of a stream. For the worker it takes the place of a socket, so a remote session is served like any
 // client.
 
+internal import ApusCluster
 package import ApusEngine
 package import ApusProtocol
 internal import Glibc
@@ -46,6 +47,7 @@ package final class RemoteSession: StreamEnd {
 
     /// Whether a command about the whole cluster must answer with this node's share.
     package var wantsShare: Bool { router?.options.wantsShare == true }
+    var isAtEntryNode: Bool { link?.entry == executor?.slotMap?.ownID }
 
     /// Like `recv`.
     package func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {

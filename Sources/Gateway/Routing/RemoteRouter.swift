@@ -79,7 +79,7 @@ final class RemoteRouter: SessionRouter {
     }
 
     func role(of command: Command, isQueued: Bool) -> CommandLog.Role? {
-        if wantsShare, command.usesCommandLog { return remote?.isOfLocalNode == true ? .whole : nil }
+        if wantsShare, command.usesCommandLog { return remote?.isAtEntryNode == true ? .whole : nil }
         let hasRunAtEntry =
             [.local, .subscription, .information].contains(command.routing) && !isQueued && options.expectedSlots == nil
         return hasRunAtEntry || options.wantsShare ? .copy : options.commandNumber.map(CommandLog.Role.part) ?? .whole
