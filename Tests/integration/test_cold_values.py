@@ -217,7 +217,8 @@ def test_values_that_must_stay_in_memory_do_not_empty_the_tier(limited):
 def test_reads_evict_no_key_after_the_compression_is_switched_off(limited):
     node = limited("packed", "--maxmemory-policy", "allkeys-lru")
     send(node, [("SETRANGE", number, 30_000, "x") for number in range(2000)])
-    node.call("CONFIG", "SET", "value-compression", "no")
+    # The values need 60 MB, so only some of them can become hot.
+    node.call("CONFIG", "SET", "value-compression", "no", "maxmemory", "40mb")
 
     for _ in range(3):
         send(node, multi(*(("STRLEN", number) for number in range(2000))))

@@ -110,7 +110,11 @@ public final class Cooler {
     }
 
     private var roomForPromotions: Int {
-        executor.settings.cold.freezesAtOnce ? -1 : core.memory.roomBeforeCooling - core.memory.coolingReserve / 2
+        guard !executor.settings.cold.freezesAtOnce else { return -1 }
+        // A value that cannot become cold again must leave a wide margin, or the next buffer would evict keys.
+        let isForGood = store?.packs != true && store?.hasRoomOnDisk != true
+        return core.memory.roomBeforeCooling
+            - (isForGood ? (core.memory.coolingLimit ?? 0) / 4 : core.memory.coolingReserve / 2)
     }
 
     /// No partition may be locked.
