@@ -34,6 +34,7 @@ class Browser:
         self.process = subprocess.Popen(["chromedriver", f"--port={self.driver.port}"], stdout=subprocess.PIPE)
         assert self.process.stdout and any(b"started successfully" in line for line in self.process.stdout)
         self.prefix = "/session"
+        self._errors: list[str] = []
         wanted = {"goog:chromeOptions": {"args": OPTIONS}, "goog:loggingPrefs": {"browser": "SEVERE"}}
         self.prefix += "/" + self.send("", capabilities={"alwaysMatch": wanted})["sessionId"]
 
@@ -48,7 +49,16 @@ class Browser:
         return json.loads(answer.body)["value"]
 
     def open(self, url: str) -> None:
+        self._read_log()
         self.send("/url", url=url)
+        # Chromium cancels its requests whenever another test adds a network interface.
+        while any("ERR_NETWORK_CHANGED" in entry["message"] for entry in self._read_log()):
+            self.send("/refresh")
+
+    def _read_log(self) -> list[dict[str, str]]:
+        entries = list(self.send("/se/log", type="browser"))
+        self._errors += [entry["message"] for entry in entries if entry["source"] != "network"]
+        return entries
 
     def evaluate(self, script: str, *arguments: Any) -> Any:
         return self.send("/execute/sync", script=script, args=arguments)
@@ -80,7 +90,9 @@ class Browser:
 
     def errors(self) -> list[str]:
         """Returns the exceptions and the violations of the security policy since the last call."""
-        return [entry["message"] for entry in self.send("/se/log", type="browser") if entry["source"] != "network"]
+        self._read_log()
+        errors, self._errors = self._errors, []
+        return errors
 
     def photograph(self, path: pathlib.Path) -> None:
         path.write_bytes(

@@ -104,7 +104,9 @@ def test_writes_of_a_successor_without_an_archive_get_no_earlier_time(start, arc
 
 
 def test_a_crash_does_not_hide_the_gap_of_a_full_spool(archive, primary):
-    primary.call("CONFIG", "SET", "archive-spool-size", "256kb")
+    primary.options += ["--archive-spool-size", "256kb"]
+    primary.restart()
+    archive.catch_up()
     primary.call("SAVE")
     away = archive.path.rename(archive.folder / "away")
     for _ in range(20):

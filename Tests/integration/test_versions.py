@@ -16,7 +16,9 @@ from wire import Error, wait_for
 pytestmark = pytest.mark.apus_only
 
 VERSION = re.search(r'let version = "(.+)"', (ROOT / "Sources/System/Product.swift").read_text())[1]
-each_release = pytest.mark.parametrize("release", sorted(stored.FIXTURES.glob("*/")), ids=lambda path: path.name)
+each_release = pytest.mark.parametrize(
+    "release", sorted(stored.FIXTURES.glob("[0-9a-f]" * 8)), ids=lambda path: path.name
+)
 each_release_with_autopilot = pytest.mark.parametrize(
     "release", sorted(path.parent for path in stored.FIXTURES.glob("*/member")), ids=lambda path: path.name
 )
@@ -30,6 +32,9 @@ def test_no_package_or_manifest_has_a_version_of_its_own():
     """./package takes the version from the program, and the manifests take their image from the user."""
     pattern = r"(apus[-_: (]+v?|version: \"?|tag )[0-9]+\.[0-9]+\.[0-9]+"
     paths = ["package", "test", "run", "packaging", "deploy", "README*", "docs/install.md", "docs/library.md"]
+    # Helm requires a version of the chart itself, which says nothing about the program.
+    paths.append(":!deploy/helm/apus/Chart.yaml")
+    assert "appVersion" not in (ROOT / "deploy/helm/apus/Chart.yaml").read_text()
     found = subprocess.run(["git", "grep", "-niE", pattern, "--", *paths], cwd=ROOT, capture_output=True, text=True)
     assert (found.returncode, found.stdout, found.stderr) == (1, "", "")
 
