@@ -50,6 +50,7 @@ final class KeyMirror: KeyChangeObserver {
 
     /// The digest does not depend on the encoding, which can change without a write.
     private static func record(of entry: Entry, in keyspace: Keyspace) -> Record {
+        if entry.isCold { return keyspace.withValue(of: entry) { record(of: $0, in: keyspace) } }
         func hash(_ value: StringValue) -> UInt64 { value.withBytes { CRC64.checksum(of: $0) } | 1 }
         var digest: UInt64 = 0
         switch entry.type {
