@@ -1,4 +1,4 @@
-// What all segments share: the disk with its pages, the queue of reads, and their counters.
+// The shared parts of all segments: the disk with its pages, the queues of reads, and their counters.
 
 internal import ApusConfiguration
 internal import ApusKeyspace

@@ -1,4 +1,4 @@
-// What a keyspace needs from the floor that packs cold values and keeps them on a disk.
+// The interface through which a keyspace packs cold values and keeps them on a disk.
 
 public import ApusProtocol
 internal import Synchronization
