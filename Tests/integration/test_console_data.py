@@ -201,16 +201,35 @@ def test_a_removal_from_a_list_needs_all_its_rights(pair, browser):
 
 def test_a_key_gets_and_loses_an_expiry_and_is_deleted(pair, browser):
     node = open_key(browser, pair, ("BF.ADD", "x"))
-    for seconds, fact in [("16000", "expires in 4 h"), ("", "no expiry")]:
-        browser.click(".value button", "Expiry")
-        browser.type("[name=seconds]", seconds)
-        consent(browser)
-        browser.wait_for(".keys small", fact)
+    browser.click(".value button", "Expiry")
+    browser.click("dialog button", "Save")
+    browser.type("[name=seconds]:invalid", "16000")
+    assert node.call("PEXPIRETIME", KEY) == EXPIRY
+    consent(browser)
+    browser.wait_for(".keys small", "expires in 4 h")
+
+    browser.click(".value button", "Expiry")
+    browser.click("[name=never]")
+    consent(browser)
+    browser.wait_for(".keys small", "no expiry")
 
     browser.click(".value button", "Delete")
     assert node.call("TTL", KEY) == -1
     consent(browser)
     assert node.call("EXISTS", KEY) == 0 and browser.texts(".keys small") == ["deleted"]
+
+
+def test_a_key_that_is_too_large_to_show_is_deleted(pair, browser):
+    node = open_key(browser, pair, ("RPUSH", "x" * 9_000_000))
+    browser.wait_for(".value .problem", "8 MiB")
+    browser.click(".value button", "Delete")
+    consent(browser)
+    assert node.call("EXISTS", KEY) == 0
+
+
+def test_invisible_characters_are_shown_as_bytes(pair, browser):
+    open_key(browser, pair, ("SET", "a\u202eb\ufeff".encode() + b"\xff"))
+    browser.wait_for(".value pre", r"a\xe2\x80\xaeb\xef\xbb\xbf\xff")
 
 
 def test_an_index_shows_its_schema_its_failures_and_the_results_of_a_query(pair, browser):

@@ -1,6 +1,11 @@
 // Numbers, times and strings as people read them.
 
+import { binary } from "./words.js";
+
 const wellFormed = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
+/** These reorder the text or have no width, so that one key would look like another. */
+const invisible = /[\u200b\u202a-\u202e\u2066-\u2069\ufeff]/g;
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const compactFormat = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 
 /** @param {number} number */
@@ -45,12 +50,14 @@ export function duration(seconds) {
 export const shortened = (text, length) => (text.length > length ? `${text.slice(0, length - 1)}…` : text);
 
 /**
- * Shows control characters, and bytes that are not UTF-8, as `\xff`.
+ * Shows control and invisible characters, and bytes that are not UTF-8, as `\xff`.
  * @param {import("./api.js").Word} word
  */
 export function text(word) {
   const decoded = typeof word === "string" ? word : decode(atob(word.base64));
-  return decoded.replace(/[^\t\n\r -~\xa0-\uffff]/g, escape);
+  return decoded
+    .replace(/[^\t\n\r -~\xa0-\uffff]/g, escape)
+    .replace(invisible, (character) => [...binary(character)].map(escape).join(""));
 }
 
 /**
@@ -66,7 +73,7 @@ export function flattened(reply) {
 /** @param {string} characters One for each byte. */
 function decode(characters) {
   return characters.replace(wellFormed, (sequence) => {
-    const character = new TextDecoder().decode(Uint8Array.from(sequence, (unit) => unit.charCodeAt(0)));
+    const character = decoder.decode(Uint8Array.from(sequence, (unit) => unit.charCodeAt(0)));
     return character.includes("\ufffd") ? [...sequence].map(escape).join("") : character;
   });
 }

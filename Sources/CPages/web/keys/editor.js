@@ -74,9 +74,12 @@ export class Editor {
 
   expire() {
     // EXPIRE with less than one second would delete the key.
-    const seconds = html("input", { name: "seconds", type: "number", min: 1 });
-    this.dialog("Expiry", [labelled("Seconds from now. Leave this empty to remove the expiry.", seconds)], () =>
-      this.write(seconds.value ? ["EXPIRE", this.key, seconds.value] : ["PERSIST", this.key]),
+    const seconds = html("input", { name: "seconds", type: "number", min: 1, required: true });
+    const never = html("input", { name: "never", type: "checkbox" });
+    never.onchange = () => (seconds.disabled = never.checked);
+    const removal = html("label", { class: "choice" }, never, "Remove the expiry");
+    this.dialog("Expiry", [labelled("Seconds from now", seconds), removal], () =>
+      this.write(never.checked ? ["PERSIST", this.key] : ["EXPIRE", this.key, seconds.value]),
     );
   }
 

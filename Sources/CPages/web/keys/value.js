@@ -33,9 +33,11 @@ export function valueView(key, database, report) {
     if (type === "none") return [empty("The key does not exist any more.")];
     if (type !== shown.type) shown = { type, cursors: [] };
     const editor = new Editor(key, type, send, reload);
+    // A key that is too large to read can still be deleted.
+    const unread = (/** @type {Error} */ error) => ({ size: "", buttons: turnButtons(), content: problem(error) });
     const [details, page] = await Promise.all([
       types[type]?.details?.(key, send).catch((error) => [problem(error)]),
-      readers[type] && readPage(readers[type], editor),
+      readers[type] && readPage(readers[type], editor).catch(unread),
     ]);
     const facts = [
       page?.size,
@@ -67,15 +69,21 @@ export function valueView(key, database, report) {
     ];
     return {
       size: counted(length, reader.unit),
-      buttons: [
-        button("Previous", () => turnTo(cursors.slice(0, -1)), { name: "turn", disabled: cursors.length === 0 }),
-        button("Next", () => turnTo([...cursors, next ?? ""]), { name: "turn", disabled: !next }),
-      ],
+      buttons: turnButtons(next),
       content:
         headings.length > 0
           ? table([...headings, "#"], rows.map(cells))
           : html("pre", { class: "scroller", tabindex: 0 }, text(rows[0][0])),
     };
+  }
+
+  /** @param {string} [next] the cursor of the next page */
+  function turnButtons(next) {
+    const { cursors } = shown;
+    return [
+      button("Previous", () => turnTo(cursors.slice(0, -1)), { name: "turn", disabled: cursors.length === 0 }),
+      button("Next", () => turnTo([...cursors, next ?? ""]), { name: "turn", disabled: !next }),
+    ];
   }
 
   /** @param {string[]} cursors */
