@@ -36,6 +36,14 @@ def test_the_values_of_the_guide_are_valid(tmp_path):
     assert "serverName: apus-gateway.shop.svc" in render("--values", tmp_path / "values.yaml")
 
 
+def test_users_and_renamed_commands_get_an_argument_for_each_word(tmp_path):
+    config = r'config={"rename-command": "KEYS \"\"", "user": ["app on \">a b\"", "old off"]}'
+    (tmp_path / "manifest.yaml").write_text(render("--set-json", config))
+
+    arguments = read_kubernetes(tmp_path / "manifest.yaml")[0].arguments
+    assert "|".join(arguments).endswith("--rename-command|KEYS||--user|app|on|>a b|--user|old|off")
+
+
 @pytest.mark.parametrize(
     "value, reason",
     [

@@ -18,6 +18,7 @@ storage:
   size: 4Gi
   className: ""
 # Further directives of docs/configuration.md, such as `maxmemory-policy: allkeys-lru`. They override those of the chart.
+# A list repeats a directive, as in `user: ["app on #SHA256_OF_THE_PASSWORD ~* &* +@all -@admin", …]`.
 config: {}
 
 # The Service behind which the cluster looks like one server.

@@ -90,15 +90,22 @@
 - --tier-size
 - {{ quote .Values.tier.size }}
 {{- end }}
-{{- range $name, $value := .Values.config }}
+{{- range $name, $values := .Values.config }}
+{{- range $value := ternary $values (list $values) (kindIs "slice" $values) }}
 - --{{ $name }}
 {{- /* YAML reads `yes` as true, and Helm would print a million as 1e+06. */}}
 {{- if kindIs "bool" $value }}
 - {{ ternary "yes" "no" $value | quote }}
+{{- else if has $name (list "user" "rename-command") }}
+{{- /* The server splits the values of other directives into words by itself. */}}
+{{- range regexFindAll `"[^"]*"|\S+` $value -1 }}
+- {{ regexReplaceAll `^"(.*)"$` . "${1}" | quote }}
+{{- end }}
 {{- else if kindIs "string" $value }}
 - {{ quote $value }}
 {{- else }}
 - {{ toJson $value | quote }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
