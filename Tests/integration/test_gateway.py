@@ -196,6 +196,17 @@ class TestSeveralShards:
             "XREADGROUP GROUP group me STREAMS {c} {a} {b} > > > | XREADGROUP GROUP group me STREAMS {e} {b} 0 0",
         )
 
+    @pytest.mark.parametrize("streams", ["{a} {b} {c} > > >", "{a} {e} {b} > > >", "{a} {b} > $", "{a} {b} 0 x"])
+    def test_no_shard_delivers_entries_if_a_stream_has_an_error(self, same_as_redis, streams):
+        read = f"XREADGROUP GROUP group me STREAMS {streams}"
+        same_as_redis(
+            *(f"XADD {key} 1-1 f v | XGROUP CREATE {key} group 0" for key in ("{a}", "{b}")),
+            f"SET {{e}} text | {read} | {read.replace('me', 'me BLOCK 0')} | MULTI | {read} | EXEC",
+            ("EVAL", "return redis.pcall(unpack(ARGV))", 0, *read.split()),
+            "XREADGROUP GROUP group me BLOCK 0 STREAMS {a} {b} > >",
+            "XREADGROUP GROUP group me BLOCK 1 STREAMS {a} {b} > >",
+        )
+
     def test_commands_may_need_them_at_once(self, same_as_redis):
         same_as_redis(
             "SET {b} 1 PXAT 4102444800000 | RENAME {b} {a} | PEXPIRETIME {a} | RENAME {b} {a} | COPY {a} {c} DB 3",

@@ -8,12 +8,15 @@
 // A try that meets a dying node has an unknown outcome. So for a consumer that is idle, the remote session is first
 // asked only to wait, and a failure of its node is no error.
 //
+// XREADGROUP first goes through all groups with a probe, so that no shard delivers entries if another one has an error.
+//
 // If the two keys of BLMOVE are on different nodes, the remote session only waits, and a `CrossShardJob` moves the
 // element. A transaction writes to the log, so it begins only when the source exists. LMOVE and SMOVE come here for the
 // same reason.
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
@@ -45,6 +48,8 @@ final class BlockingJob: GatewayJob {
 
     private let command: Command
     private var words: [[UInt8]]
+    /// Is sent instead of `words`, until all groups have answered it.
+    private var probe: [[UInt8]]?
     /// Nil if the request cannot be split.
     private let layout: KeyLayout?
     private let slots: [Int]
@@ -75,6 +80,9 @@ final class BlockingJob: GatewayJob {
         startTime = client.gateway.now
         retries = Retries(at: client.gateway.now)
         regroup(client.gateway.topology)
+        if groups.count > 1, client.gateway.settings.consistency == .strict {
+            probe = command.groupProbe(for: request.arguments)
+        }
         let onlyAsks = client.isIdleConsumer && command.mayChangeAnything && command.routing != .allReady
         for index in groups.indices { groups[index].onlyAsks = onlyAsks }
     }
@@ -101,6 +109,10 @@ final class BlockingJob: GatewayJob {
             collect(from: index, client)
         }
 
+        if probe != nil, groups.allSatisfy({ $0.state == .empty }) {
+            probe = nil
+            for index in groups.indices { groups[index].state = .untried }
+        }
         // Even the shortest timeout leaves time to try each group once.
         let end = max(deadline ?? .max, client.isBlocked ? .min : startTime + Self.firstPassMilliseconds)
         let isOver = client.gateway.now >= end
@@ -186,7 +198,7 @@ final class BlockingJob: GatewayJob {
     }
 
     private func request(for group: Group) -> [UInt8] {
-        let (buffer, owned) = (ReplyBuffer(capacity: 256), OwnedArguments(words))
+        let (buffer, owned) = (ReplyBuffer(capacity: 256), OwnedArguments(probe ?? words))
         if let layout {
             layout.write(owned.arguments, keys: group.keys, to: buffer)
         } else {
@@ -236,7 +248,7 @@ final class BlockingJob: GatewayJob {
                 } else if answer.isNull {
                     nullReply = answer.array
                     if !wasTrying { deadline = .min }  // CLIENT UNBLOCK has ended the wait of the remote session.
-                } else {
+                } else if probe == nil {
                     replies.append(answer.array)
                     if command.mayChangeAnything { client.noteWrite(on: stream.node) }
                 }
@@ -246,7 +258,7 @@ final class BlockingJob: GatewayJob {
                 finish(index, as: .untried)
                 switch ending {
                 case .lost(let reason)
-                where wasTrying && command.mayChangeAnything && !groups[index].onlyAsks && move == nil:
+                where wasTrying && command.mayChangeAnything && !groups[index].onlyAsks && move == nil && probe == nil:
                     failure = .unknownOutcome(reason: reason)
                 case .lost(let reason): retries.note(reason, gateway)
                 case .refused(let error): failure = .passed(error)

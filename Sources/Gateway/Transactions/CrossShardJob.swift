@@ -73,7 +73,7 @@ final class CrossShardJob: GatewayJob {
             transport.scripts += gateway.scripts(for: command, arguments)
         }
         coordinator =
-            request.hasUndeclaredKeys || queuedCount != nil && Self.onlyPop(commands.map(\.0))
+            request.needsScriptCoordinator || queuedCount != nil && Self.onlyPop(commands.map(\.0))
             ? .scripts(ScriptCoordinator(request, for: client.session, shard, gateway.coordination))
             : .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
     }

@@ -63,6 +63,7 @@ final class CallDispatcher {
                 try performOnFirstReady(call, layout, output)
                 return nil
             }
+            if spans, try !findsAllGroups(of: call, output) { return nil }
             // A part of a split call cannot be repeated alone, so during a move, the keys are found first.
             if spans, !plan.hints.departures.isEmpty, !exchange(&areLocated, with: true) {
                 _ = try callOwners(of: keys) { $1.keys.append(keys[$0]) }
@@ -144,6 +145,29 @@ final class CallDispatcher {
             try perform(single, output)
             guard output.bytes(since: mark).isNull else { return }
         }
+    }
+
+    /// Returns false after it has written the error of an XREADGROUP that one of its shards would refuse.
+    private func findsAllGroups(of call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) -> Bool {
+        let (whole, mark) = (call.statement, output.mark)
+        guard let words = whole.command.groupProbe(for: whole.words.arguments).map({ OwnedArguments($0) }),
+            let layout = KeyLayout(whole.command, words.arguments)
+        else { return true }
+        func finds(_ words: OwnedArguments, streamCount: Int) throws(AttemptFailure) -> Bool {
+            var probe = call
+            probe.statement = Statement(whole.command, words, in: whole.database)
+            output.rewind(to: mark)
+            try perform(probe, output)
+            return output.bytes(since: mark).headNumber == streamCount
+        }
+        if try !finds(words, streamCount: layout.count) {
+            // The error is that of the first stream that has one.
+            for key in 0..<layout.count where try !finds(layout.words(words, keys: [key]), streamCount: 1) {
+                return false
+            }
+        }
+        output.rewind(to: mark)
+        return true
     }
 
     /// Splits the command, or runs it with copies or a stand-in, as a transaction of its own would.

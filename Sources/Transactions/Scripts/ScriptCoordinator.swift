@@ -170,8 +170,8 @@ package final class ScriptCoordinator {
 }
 
 extension TransactionRequest {
-    /// Whether a command finds its keys while it runs, so that the request needs a `ScriptCoordinator`.
-    package var hasUndeclaredKeys: Bool {
+    /// Whether a command finds its keys while it runs, or depends on what other shards answer.
+    package var needsScriptCoordinator: Bool {
         // DBSIZE and KEYS must not see the copies of another command.
         let listsKeys = commands.contains { $0.command.needsAllShards && $0.command.flags.contains(.readonly) }
         if listsKeys, commands.contains(where: { $0.command.allKeyPositions(in: $0.words.arguments).count > 1 }) {
@@ -180,7 +180,7 @@ extension TransactionRequest {
         return commands.contains { command, words in
             command.flags.contains(.runsScript) || command.traits.contains(.queriesAllShards)
                 || command.routing == .cursor || command.reachesOtherSlots(words.arguments)
-                || command.reachesBeyondKeys(words.arguments)
+                || command.reachesBeyondKeys(words.arguments) || command.groupProbe(for: words.arguments) != nil
         }
     }
 }
