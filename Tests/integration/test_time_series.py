@@ -231,3 +231,15 @@ class TestCluster:
         assert is_error(wire.call("TS.ADD", "{b}0", 31, 7), "TRYAGAIN")
         cluster.close_slot("{b}", 1)
         assert run(wire, "TS.ADD {b}0 31 7; TS.GET {b}1") == [31, [20, "6"]]
+
+    def test_a_series_cannot_leave_the_slot_of_its_rule(self, cluster):
+        wire = cluster.connect(cluster.primaries[2])
+        run(wire, "TS.CREATERULE {a}0 {a}1 AGGREGATION sum 10")
+
+        for call in "RENAME {a}0", "RENAMENX {a}1":
+            for tag in "bcdef":
+                assert is_error(run(wire, f"{call} {{{tag}}}new")[0], "CROSSSLOT TSDB")
+
+        assert run(wire, "RENAME {a}0 {a}new; TS.ADD {a}new 11 3; TS.ADD {a}new 21 4") == ["OK", 11, 21]
+        assert run(wire, "TS.GET {a}1; TS.DELETERULE {a}new {a}1") == [[10, "3"], "OK"]
+        assert run(wire, "RENAME {a}new {b}new; RENAME {a}1 {c}new") == ["OK", "OK"]

@@ -159,6 +159,11 @@ public enum KeyCommands {
         guard let type = call.lookUp(source)?.type else { throw .noSuchKey }
         guard !source.bytes.isEqual(to: target.bytes) else { return false }
         guard replacing || call.lookUp(target) == nil else { return false }
+        if call.isClusterEnabled, source.slot != target.slot, !call.host.isReplaying,
+            let value = call.peek(source, reportsMiss: false)?.box?.anyValue as? any LinkedValue
+        {
+            try Swift.type(of: value).checkMayLeaveSlot(source, call)
+        }
         let former = call.isObserved ? call.type(of: target) : nil
         guard let entry = call.keyspace(of: source).take(source, in: call.database) else { throw .noSuchKey }
         call.keyspace(of: target).attach(entry, as: target, in: call.database)

@@ -94,6 +94,25 @@ struct RuleLinks {
     }
 }
 
+extension Series: LinkedValue {
+    static func checkMayLeaveSlot(_ key: Key, _ call: Call) throws(CommandError) {
+        guard let box = call.peek(key, reportsMiss: false)?.box(of: Series.self) else { return }
+        let isLinked: Bool
+        if call.host.presence(ofSlot: key.slot) == .served {
+            let links = try RuleLinks(of: key, box, call)
+            isLinked = links.source != nil || links.destinations.contains { $0 != nil }
+        } else {
+            // The other series may be on another node, so only its name can tell.
+            let names = box.value.rules.map(\.destination) + [box.value.source].compactMap { $0 }
+            isLinked = names.contains { $0.withBytes { call.key(of: $0).slot } == key.slot }
+        }
+        guard isLinked else { return }
+        throw .text(
+            "CROSSSLOT TSDB: a compaction rule needs both series in one slot. Keep the hash tag, or use COPY and DEL"
+        )
+    }
+}
+
 extension KeyedSeries {
     /// Changes a series that the command does not name.
     func change(_ event: KeyEvent, _ call: Call, _ body: (inout Series) -> Void) {
