@@ -324,6 +324,11 @@ class TestDefinitions:
 
         assert found(node, "*") == ["a"]
 
+    def test_a_temporary_index_cannot_skip_keys_that_it_would_delete_later(self, server):
+        reply = run(server, "FT.CREATE i TEMPORARY 1 SKIPINITIALSCAN SCHEMA t TEXT")
+
+        assert reply.startswith("ERR TEMPORARY cannot be combined") and run(server, "FT._LIST") == []
+
     def test_a_temporary_index_needs_the_right_to_write_its_keys(self, server):
         run(server, "ACL SETUSER writer on nopass ~own:* ~exact %R~* +@search")
 

@@ -133,6 +133,8 @@ enum DefinitionCommands {
         // The newer options came with the same version as this capability.
         let hasOldMember = call.executor.slotMap?.knowsTentativeCalls == false
         let mayWrite = call.executor.keyFilter(writing: true)
+        // Nodes and tools copy definitions as they are.
+        let isCopy = call.command.name != "ft.create"
         return { definitions in
             let former = definitions
             try change(&definitions)
@@ -142,7 +144,14 @@ enum DefinitionCommands {
                         "ERR PHONETIC, GEOSHAPE, TEMPORARY and SVS-VAMANA need a newer Apus on all members"
                     )
                 }
-                guard let mayWrite, definition.idleSeconds != nil, former[name] == nil else { continue }
+                guard definition.idleSeconds != nil, former[name] == nil else { continue }
+                guard !definition.skipsInitialScan || isCopy else {
+                    throw SearchError(
+                        "ERR TEMPORARY cannot be combined with SKIPINITIALSCAN: after a restart, the index would "
+                            + "contain the skipped keys, and delete them when it expires"
+                    )
+                }
+                guard let mayWrite else { continue }
                 // Only a pattern that leaves the end of a key open matches a random ending.
                 let ending = (0..<Int.random(in: 32...64)).map { _ in UInt8.random(in: 0 ... .max) }
                 guard definition.prefixes.allSatisfy({ $0.withBytes(mayWrite) && ($0 + ending).withBytes(mayWrite) })
