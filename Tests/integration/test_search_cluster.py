@@ -254,6 +254,22 @@ def test_a_node_that_joins_gets_the_definitions(start):
     wait_for_value([1, b"k"], lambda: second.call("FT.SEARCH", "i", "word", "NOCONTENT"))
 
 
+def test_dictionaries_outlast_the_shards_that_got_them(start, workers):
+    first, second = (start_member(start, "--appendonly", "yes", workers=workers) for _ in range(2))
+    give_out_slots([first])
+    second.meet(first)
+    wait_for_cluster([first, second])
+    assert run(first.gateway, "FT.DICTADD names jo ann") == 2
+
+    tool.run("move", "0-99", "--to", second, "--node", first, "--yes")
+    assert run(second, "MULTI", "FT.DICTDUMP names", "EXEC") == [[b"ann", b"jo"]]
+    run(first, "MULTI", "FT.DICTADD names max", "EXEC")
+    tool.run("move", "100-16383", "--to", second, "--node", first, "--yes")
+    second.restart()
+
+    wait_for_value([b"ann", b"jo", b"max"], lambda: run(second, "FT.DICTDUMP names"))
+
+
 @pytest.mark.parametrize("shard_count", [1, 2])
 def test_without_a_secret_only_one_shard_can_search(start, shard_count):
     nodes = [start("apus", cluster=True) for _ in range(shard_count)]

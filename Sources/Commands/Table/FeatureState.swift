@@ -9,6 +9,8 @@ public typealias SharedDefinitions = [[UInt8]: [UInt8]?]
 public protocol FeatureState: AnyObject, Sendable {
     /// The modules of Redis whose data outside of keys it reads.
     static var moduleNames: [String] { get }
+    /// Whether each shard has a copy of the data, which a new shard must get with its first slots.
+    static var movesWithSlots: Bool { get }
     /// Returns commands that create the data, and do no harm if these exist already.
     static func commands(creating data: ModuleData) throws -> [[[UInt8]]]
     /// Like `commands(creating:)`, but leaves out the parts that cannot be used, and says why.
@@ -34,6 +36,8 @@ public protocol FeatureState: AnyObject, Sendable {
 }
 
 extension FeatureState {
+    public static var movesWithSlots: Bool { false }
+
     public static func usableCommands(creating data: ModuleData) -> (commands: [[[UInt8]]], problems: [String]) {
         do { return (try commands(creating: data), []) } catch { return ([], ["\(error)"]) }
     }

@@ -12,6 +12,7 @@ final class Dictionaries: FeatureState {
     typealias Contents = [[UInt8]: Set<[UInt8]>]
 
     static let moduleNames = ["scdtype00"]
+    static let movesWithSlots = true
 
     private let state = Mutex((present: Contents(), staged: Contents()))
 

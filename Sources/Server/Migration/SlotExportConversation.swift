@@ -1,6 +1,7 @@
 // The conversation of a slot migration on the source, after the target has accepted the slots.
 
 internal import ApusCluster
+internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
@@ -198,6 +199,21 @@ final class SlotExportConversation {
         for source in migrations.core.scripts.librarySources { connection.queue(SourceNote.command(library: source)) }
     }
 
+    /// Sends data such as the dictionaries of search to a new shard, or to the heir of a shard that ends.
+    private func sendFeatureData() {
+        // Members without this capability lack the commands, too.
+        guard export.targetKind == .apus, let map = migrations.core.conditions.current.slotMap, map.knowsTentativeCalls,
+            let target = map.members.first(where: { $0.id == migration.target })?.index
+        else { return }
+        let owners = Set(SlotSet(0..<slotCount).subtracting(migration.slots).compactMap(map.owner))
+        guard !owners.isSuperset(of: [.myself, target]) else { return }
+        for state in migrations.core.featureStates where type(of: state).movesWithSlots {
+            // A feature can read what it has just saved.
+            let commands = state.save().flatMap { try? type(of: state).commands(creating: $0.data) }
+            for words in commands ?? [] { connection.queue(ChangeGroup.command(words)) }
+        }
+    }
+
     private func pauseWrites() {
         hasAskedForPause = true
         let (export, migrations) = (export, migrations)
@@ -299,6 +315,7 @@ final class SlotExportConversation {
             migration.update { $0.pausedAt = now }
             migration.move(to: .isPaused)
             sendLibraries()
+            sendFeatureData()
             connection.queue(.pause)
         case .ownershipIsGranted(let offer): sendGrant(offer: offer)
         case .offerDidEnd(let isTaken):
