@@ -96,9 +96,15 @@ package final class Storage: @unchecked Sendable {
     package func reserveSnapshot() -> Bool { !isSnapshotRunning.exchange(true, ordering: .acquiring) }
     package func releaseSnapshot() { isSnapshotRunning.store(false, ordering: .releasing) }
 
+    /// Adds to `diskFailure` a log that records nothing, because it has got no base after a full synchronization.
+    package func writeRefusal(_ configuration: Configuration) -> WriteRefusal? {
+        let lacksBase = appendOnlyFile.status.withLock { $0.hasLostBase && $0.hasRewriteFailed }
+        return diskFailure(configuration) ?? (lacksBase ? .failingLog("its new base cannot be written") : nil)
+    }
+
     /// Refuses writes while the append-only file cannot be written, and after a failed save if
     /// `stop-writes-on-bgsave-error` is on and there are `save` points.
-    package func writeRefusal(_ configuration: Configuration) -> WriteRefusal? {
+    package func diskFailure(_ configuration: Configuration) -> WriteRefusal? {
         if let error = appendOnlyFile.status.withLock({ $0.isOn ? $0.writeError : nil }) { return .failingLog(error) }
         let stops = saver.status.hasFailed && configuration.stopsWritesAfterFailedSave
         return stops && !configuration.savePoints.isEmpty ? .failedSave : nil

@@ -349,6 +349,26 @@ def test_a_rewrite_does_not_start_without_enough_disk_space(start, small_disk, w
         assert files == named and len(files) == 2
 
 
+def test_a_promoted_replica_refuses_writes_that_its_log_cannot_record(start, small_disk, workers):
+    primary = start("apus", "--repl-diskless-sync-delay", 0)
+    primary.call("SET", "large", random.randbytes(4 << 20))
+    node = start("apus", *ALWAYS, "--repl-diskless-load", "swapdb", "--dir", small_disk, workers=workers)
+    (small_disk / "filler").write_bytes(bytes(22 << 20))
+    node.call("REPLICAOF", *primary.address)
+    wait_for(lambda: persistence(node)["aof_last_bgrewrite_status"] == "err", what="the new base does not fit")
+    primary.call("SET", "replicated", 1)
+    wait_for(lambda: node.call("GET", "replicated"), what="the replica goes on")
+
+    node.call("REPLICAOF", "NO", "ONE")
+    wait_for(lambda: node.call("SET", "key", 1).startswith("MISCONF"), what="writes are refused")
+    (small_disk / "filler").unlink()
+    wait_for(lambda: node.call("SET", "key", 2) == "OK", 70, what="writes are accepted")
+    node.kill()
+    node.start()
+
+    assert node.call("MGET", "replicated", "key") == [b"1", b"2"] and node.call("STRLEN", "large") == 4 << 20
+
+
 def test_flushed_keys_need_no_disk_space_while_they_wait_to_be_freed(start, small_disk, workers):
     node = start("apus", *ALWAYS, "--auto-aof-rewrite-percentage", 0, "--dir", small_disk, workers=workers)
     with node.wire() as wire:

@@ -72,7 +72,7 @@ extension Worker {
     /// Applies `replica-ignore-disk-write-errors` after changes of the primary have run, and before they are confirmed.
     func endIfDiskFails() {
         guard !configuration.replicaIgnoresDiskErrors,
-            core.conditions.current.writeRefusal?.isAboutDisk == true
+            core.conditions.current.writeRefusal?.isAboutDisk == true, node.storage.diskFailure(configuration) != nil
         else { return }
         end(because: "this replica cannot write to its disk, and replica-ignore-disk-write-errors is off")
     }

@@ -215,7 +215,10 @@ extension AppendOnlyFile {
 
     private func setWaitsForBase(_ waits: Bool) {
         disk.waitsForBase = waits
-        status.withLock { $0.hasBase = !waits && !$0.needsFirstBase }
+        status.withLock { status in
+            status.hasBase = !waits && !status.needsFirstBase
+            if status.hasBase { status.hasLostBase = false }
+        }
         updateHoldsReplies()
     }
 
@@ -274,14 +277,16 @@ extension AppendOnlyFile {
                 (status.hasRewriteFailed, status.failureCount, status.nextAutomaticRewrite) = (false, 0, 0)
                 status.rewriteCount += 1
             } else if case .failure(let error) = result, error.code != ECANCELED {
-                // The next attempts come after 1, 2, 4 … 60 minutes, but after a second if a sync has failed.
-                let minutes = min(60, Int64(1) << min(6, status.failureCount))
+                // The next attempts come after 1, 2, 4 … 60 minutes, or seconds if the base is lost. They come each
+                // second if a sync has failed.
+                let delay = min(60, Int64(1) << min(6, status.failureCount)) * (status.hasLostBase ? 1000 : 60_000)
                 status.hasRewriteFailed = true
                 status.needsFirstBase = status.isOn && !status.hasBase
-                status.nextAutomaticRewrite = now + (disk.unreliableSequence == nil ? minutes * 60_000 : 1000)
+                status.nextAutomaticRewrite = now + (disk.unreliableSequence == nil ? delay : 1000)
                 status.failureCount += 1
             }
         }
+        storage.host.writeRefusalDidChange()
         switch result {
         case .success: storage.log.notice("Background AOF rewrite finished successfully")
         case .failure(let error): storage.log.warning("Background AOF rewrite terminated with error: \(error)")

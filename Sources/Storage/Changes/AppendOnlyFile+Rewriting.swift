@@ -70,7 +70,7 @@ extension AppendOnlyFile {
             // The snapshot must lock all partitions itself, so it starts after the running command.
             status.withLock { ($0.isOn, $0.hasBase, $0.needsFirstBase) = (true, false, true) }
         } else if !configuration.isAppendOnly, isOn {
-            status.withLock { ($0.isOn, $0.needsFirstBase) = (false, false) }
+            status.withLock { ($0.isOn, $0.needsFirstBase, $0.hasLostBase) = (false, false, false) }
             storage.changeLog.recordToFile(false, executor)
             add(.stop)
             if let thread = rewriteThread.withLock({ $0 }) {
@@ -87,7 +87,10 @@ extension AppendOnlyFile {
     package func beginAnew(_ executor: Executor) {
         guard status.withLock({ $0.isOn }) else { return }
         rewriteThread.withLock { $0 }?.cancel()
-        status.withLock { ($0.hasBase, $0.needsFirstBase, $0.nextAutomaticRewrite) = (false, true, 0) }
+        status.withLock { status in
+            if status.hasBase { status.hasLostBase = true }
+            (status.hasBase, status.needsFirstBase, status.nextAutomaticRewrite) = (false, true, 0)
+        }
         storage.changeLog.recordToFile(false, executor)
         updateHoldsReplies()
     }

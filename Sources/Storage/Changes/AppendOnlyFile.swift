@@ -318,6 +318,8 @@ package struct AppendOnlyStatus: Sendable {
     package var isRewriteScheduled = false
     /// Whether the log is on, but must begin with a rewrite that has not started yet, or has failed.
     package var needsFirstBase = false
+    /// Whether the log had a base until a full synchronization, and has no new one yet.
+    package var hasLostBase = false
     package var rewriteCount = 0
     /// The number of rewrites that have failed in a row.
     package var failureCount = 0
