@@ -153,7 +153,8 @@ extension Archiver {
         else { return }
         let prunes = present.claim.owned.contains(0)
         // A slot that its target no longer imports has no complete state.
-        let isWatchful = present.progress.auditFailure != nil || !present.claim.migrating.isEmpty
+        let isWatchful =
+            present.progress.auditFailure != nil || !present.claim.migrating.isEmpty || !present.audits.hasSeenWindow
         let period = min(AuditSchedule.period(present.settings), isWatchful ? 30_000 : .max)
         guard
             present.audits.timeline != timeline
@@ -164,11 +165,13 @@ extension Archiver {
             var faults: [ArchiveError] = []
             let catalog = try archive.catalog(isSummary: true, faults: &faults)
             reportGaps(in: catalog, since: origin, present)
-            if let end = catalog.windows.last?.upperBound,
-                catalog.lastTime - end > 2 * present.settings.intervalMilliseconds + 20_000
-            {
+            let end = catalog.windows.last?.upperBound ?? origin.time
+            let isStalled = catalog.lastTime - end > 2 * present.settings.intervalMilliseconds + 20_000
+            state.withLock { ($0.progress.isStalled, $0.audits.hasSeenWindow) = (isStalled, end > origin.time) }
+            if isStalled {
                 failure =
-                    "The last \((catalog.lastTime - end) / 1000) seconds cannot be restored. A shard does not upload, or a slot is left open."
+                    "The last \((catalog.lastTime - end) / 1000) seconds cannot be restored. A shard does not upload "
+                    + "to the same store as this one, or a slot is left open."
             }
             if prunes, present.settings.retentionMilliseconds > 0 {
                 try prune(archive, catalog, retention: present.settings.retentionMilliseconds)

@@ -164,7 +164,8 @@ package final class Archiver: Sendable {
             return state.hasRejoined
         }
         let claim = hasOlderGateway || !isCurrent ? Claim() : Claim(map, epoch: epoch)
-        let lacksSlots = map.health == .ok && (0..<slotCount).contains { map.owner(of: $0) == nil }
+        let hasFormed = map.health == .ok || state.withLock { $0.progress.hasBase }
+        let lacksSlots = hasFormed && (0..<slotCount).contains { map.owner(of: $0) == nil }
         let isNews = state.withLock { state in
             state.obstacle =
                 hasOlderGateway

@@ -11,6 +11,8 @@ struct UploadProgress {
     var uploadFailure: (text: String, since: Int64)?
     var baseFailure: String?
     var auditFailure: String?
+    /// Whether the last audit has found that other shards keep the newest times from being restored.
+    var isStalled = false
     /// Whether the spool drops the log.
     var isLosing = false
     /// The timeline that this node has begun last.
@@ -63,7 +65,7 @@ struct UploadProgress {
     func status(at now: Int64, hasShard: Bool, _ settings: ArchiveSettings) -> ArchiveStatus {
         var status = figures
         let patience = 2 * settings.intervalMilliseconds
-        status.ageMilliseconds = hasShard ? restorableTime.map { max(0, now - $0) } : nil
+        status.ageMilliseconds = hasShard && !isStalled ? restorableTime.map { max(0, now - $0) } : nil
         let lag = hasShard ? now - (run?.time ?? timeline?.origin.time ?? now) : 0
         let lasting =
             baseFailure ?? auditFailure
@@ -83,6 +85,8 @@ struct AuditSchedule {
     var lastTime: Int64 = 0
     /// The ends of the gaps that the last audit has found; nil before the first.
     var gaps: Set<Int64>?
+    /// Whether the last audit could restore a time of this timeline. Only that shows that all shards share the store.
+    var hasSeenWindow = false
 
     static func period(_ settings: ArchiveSettings) -> Int64 {
         settings.retentionMilliseconds == 0 ? 3_600_000 : min(3_600_000, max(1000, settings.retentionMilliseconds / 4))

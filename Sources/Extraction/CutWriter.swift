@@ -3,6 +3,7 @@
 internal import ApusAdmin
 internal import ApusArchive
 internal import ApusCluster
+internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusProtocol
 internal import ApusStorage
@@ -65,7 +66,20 @@ struct CutWriter {
             try folder?.add(users: users, to: &manifest)
         }
         try folder?.complete(with: manifest)
+        if folder != nil { noteSettings(in: table) }
         return manifest
+    }
+
+    /// A restore does not apply them, because the new cluster may have other machines. None of them is a secret.
+    private func noteSettings(in table: SharedTable) {
+        let pairs = table.values(of: .setting).compactMap { name, value in
+            value.map { "\(name.text) \(quoted($0).text)" }
+        }
+        guard !pairs.isEmpty else { return }
+        reporter.note(
+            "A restore changes no setting. A new cluster gets the shared settings of this time with: "
+                + "CLUSTER EVERYWHERE CONFIG SET \(pairs.sorted().joined(separator: " "))"
+        )
     }
 
     private mutating func movedKeys(of part: Cut.Part) throws -> (SlotSet, [UInt8]) {

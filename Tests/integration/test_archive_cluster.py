@@ -6,7 +6,7 @@ import time
 import pytest
 
 import tool
-from archives import Archive, apus, moment
+from archives import Archive, apus, moment, status
 from gateways import TAGS, Cluster, Repeater, multi, start_member
 from wire import wait_for, wait_for_value
 
@@ -98,6 +98,27 @@ def test_another_cluster_gets_a_finding_and_does_not_write(start, archive):
     wait_for(lambda: "failing-archive" in str(tool.status(other)["findings"]), 20)
     archive.catch_up()
     assert archive.restore(start("apus")).call("DBSIZE") == 0
+
+
+def test_shards_that_do_not_share_their_store_get_a_finding(start):
+    options = ["--archive-url", "file:///proc/self/cwd/own", "--archive-interval", "200ms"]
+    [node, _] = tool.form(start, 2, *options)
+
+    wait_for(lambda: "to the same store" in status(node).get("archive_error", ""), 90, 0.5)
+    assert status(node)["archive_status"] == "err" and "archive_age_ms" not in status(node)
+
+
+def test_a_slot_without_an_owner_gets_a_finding_and_an_extraction_names_the_settings(start, archive, tmp_path):
+    node = form(start, archive, 3).nodes[0]
+    assert node.gateway.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu") == "OK"
+    time.sleep(0.5)
+    archive.catch_up()
+
+    node.call("CLUSTER", "DELSLOTS", 5)
+
+    wait_for(lambda: "a slot has no owner" in status(node).get("archive_error", ""))
+    done = archive.run("extract", tmp_path / "backup", "--to", "latest")
+    assert 'maxmemory-policy "allkeys-lfu"' in done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("is_cut", [True, False])
