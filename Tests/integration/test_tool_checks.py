@@ -94,6 +94,19 @@ def test_fix_gives_uncovered_slots_to_their_former_owner(start, kind):
     assert tool.shares(nodes[1]) == {address(node): 8192 for node in nodes}
 
 
+def test_the_remedy_for_uncovered_slots_names_the_primary_that_blocks_the_fix(start):
+    node, lost = form(start, 2)
+    name = lost.id
+    lost.kill()
+    node.call("CLUSTER", "DELSLOTS", 5)
+    assert f"CLUSTER FORGET {name}" in " ".join(run("check", node, code=2).stdout.split())
+
+    node.call("CLUSTER", "FORGET", name)
+    run("check", node, "--fix", "--yes", code=3)
+
+    assert tool.shares(node) == {address(node): 16384}
+
+
 def test_call_reaches_the_chosen_nodes(start):
     primary, replica = form(start, 2, replicas=1)
 

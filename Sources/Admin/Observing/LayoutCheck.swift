@@ -21,6 +21,15 @@ struct LayoutCheck {
 
     private var fix: String { "Run \(entry.toolCall("check", "--fix"))." }
 
+    /// The repair gives out no slot while a primary is silent. The replicas of a forgotten node count as primaries.
+    private var remedyForSilentPrimaries: String? {
+        let calls = survey.nodes.filter { $0.isPrimary && !$0.isUp }.map { "CLUSTER FORGET \($0.id)" }
+        guard !calls.isEmpty else { return nil }
+        return
+            "A primary that does not answer may own them, so start it. If it is lost for good, send \(listed(calls)) "
+            + "to each node. Then run \(entry.toolCall("check", "--fix"))."
+    }
+
     /// Returns the remedy that fits the mode of the cluster.
     private func remedy(byHand: String, withAutopilot: String) -> String {
         guard let autopilot else { return byHand }
@@ -101,7 +110,8 @@ struct LayoutCheck {
         }
         if case let slots = survey.uncoveredSlots, !slots.isEmpty {
             let forming = autopilot.flatMap { $0.state == "forming" ? "Wait for the autopilot. \($0.reason)" : nil }
-            findings.append(Finding(.uncoveredSlots, "No node owns \(slots.summary).", remedy: forming ?? fix))
+            let remedy = forming ?? remedyForSilentPrimaries ?? fix
+            findings.append(Finding(.uncoveredSlots, "No node owns \(slots.summary).", remedy: remedy))
         } else if case let down = survey.witnesses.filter({ $0.clusterInfo["cluster_state"] != "ok" }), !down.isEmpty {
             let silent = survey.owners.filter { !$0.isUp }
             let remedy =
