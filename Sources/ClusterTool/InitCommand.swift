@@ -14,7 +14,7 @@ struct Init: ParsableCommand {
     )
 
     @Argument(help: "The folder for the files. Copy it to the same path on each machine.", completion: .directory)
-    var folder = "."
+    var folder: String?
     @Option(
         parsing: .upToNextOption,
         help: .init(
@@ -34,6 +34,9 @@ struct Init: ParsableCommand {
     private var leastNodes: Int { 3 * (replicas + 1) }
 
     func validate() throws {
+        guard folder != nil || seeds.count <= 1 else {
+            throw ValidationError("Name the folder, or `.`, before --seeds, which takes all the words after it.")
+        }
         guard (0...100).contains(replicas) else { throw ValidationError("--replicas must be between 0 and 100.") }
         guard (1...55_535).contains(port) else { throw ValidationError("--port must be between 1 and 55535.") }
         guard nodes ?? leastNodes >= leastNodes else {
@@ -45,7 +48,7 @@ struct Init: ParsableCommand {
 
     func run() throws {
         let base = Files.workingDirectory() ?? "."
-        let folder = folder == "." ? base : folder.hasPrefix("/") ? folder : "\(base)/\(folder)"
+        let folder = folder.map { $0 == "." ? base : $0.hasPrefix("/") ? $0 : "\(base)/\($0)" } ?? base
         let (admin, app) = (randomID(), randomID())
         let files = [
             "apus.conf": try text(in: folder, adminPassword: admin, appPassword: app),
@@ -60,7 +63,8 @@ struct Init: ParsableCommand {
             try Files.replace("\(folder)/\(name)", with: Array((text + "\n").utf8), mode: 0o600)
         }
         print("Wrote \(files.keys.sorted().joined(separator: ", ")) in \(folder).")
-        print("Start \(nodes ?? leastNodes) nodes with `apus server \(folder)/apus.conf`, each in a folder of its own.")
+        let start = "apus server \(folder)/apus.conf --dir FOLDER"
+        print("Start \(nodes ?? leastNodes) nodes with `\(start)`, each with a folder of its own.")
         if archiveUrl == nil { print("Warning: the cluster has no backup until you set archive-url.") }
         if replicas < 2 {
             print("Warning: with fewer than 2 replicas there is no write quorum, so a failure can lose writes.")
@@ -75,11 +79,12 @@ struct Init: ParsableCommand {
         let replicaPassword = randomID()
         return """
             # All nodes share this file. Nodes on one machine need other ports, and each node needs its own `dir`.
+            # CONFIG REWRITE writes one node's ports and `dir` into its file, so give each node a copy if you use it.
             bind \(isLocal ? "127.0.0.1" : "* -::*")
             port \(port)
             # The console and /metrics listen only on this machine, unless you set `http-bind`.
             http-port \(port + 1000)
-            # On this port, the cluster looks like one server.
+            # On this port, the cluster looks like one server. For TLS, replace it with `gateway-tls-port`.
             gateway-port \(port + 2000)
 
             # The nodes form, heal and balance their cluster. Give each machine its `availability-zone`.
@@ -99,7 +104,7 @@ struct Init: ParsableCommand {
 
             user default off
             user admin on >\(adminPassword) ~* &* +@all
-            user app on >\(appPassword) ~* &* +@all -@admin -flushall -flushdb -swapdb -migrate
+            user app on >\(appPassword) ~* &* +@all -@admin -flushall -flushdb -swapdb -migrate +module|list +role
             user replica on >\(replicaPassword) +psync +replconf +ping +cluster|syncslots
             masteruser replica
             masterauth \(replicaPassword)

@@ -45,3 +45,9 @@ def test_a_bad_option_writes_no_file(tmp_path, option):
     result = init(tmp_path, option)
 
     assert result.returncode and option[2:].split("=")[0] in result.stderr.splitlines()[0] and not contents(tmp_path)
+
+
+def test_a_folder_after_the_seeds_is_not_taken_for_a_seed(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    assert "before --seeds" in init("--seeds", "127.0.0.1", "shop").stderr and not contents(tmp_path)
