@@ -8,6 +8,7 @@ secret: ""
 # Before you lower it, remove the last pods with `apus cluster remove`.
 nodes: 6
 # The replicas of each primary. With 2 or more, a write waits for one replica, so a failover loses no acknowledged write.
+# To change this later, first set cluster-autopilot-replicas on the running nodes.
 replicasPerShard: 1
 # Keep this well below the memory that the pod requests.
 maxmemory: 700mb
