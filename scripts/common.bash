@@ -71,7 +71,8 @@ show_progress() {
 # The environment keeps a copy of that file, which shows when the packages must be installed again.
 need_python() {
     need_packages python3-venv
-    [ -x "$python" ] || python3 -m venv --system-site-packages "$cache/venv"
+    # Debian's build is optimized with a profile, which those of version managers are not.
+    [ -x "$python" ] || /usr/bin/python3 -m venv "$cache/venv"
     local wanted=$root/scripts/requirements.txt installed=$cache/venv/requirements.txt
     cmp -s "$wanted" "$installed" && return
     say "installing Python packages"

@@ -9,7 +9,8 @@ from jobs import Job, Mode
 STEPS = ("bash", str(Path(__file__).resolve().with_name("steps.bash")))
 
 #: The package manager locks its folder, even to run tests.
-BUILD_FOLDER = "build folder"
+RELEASE_FOLDER = "release folder"
+DEBUG_FOLDER = "debug folder"
 #: Outside of a network namespace, two jobs could choose the same free port, or connect to each other's servers.
 PORTS = "ports"
 #: The clients of two chaos tests would take too much CPU time from each other's clusters.
@@ -28,15 +29,15 @@ def with_arguments(job: Job, *arguments: str) -> Job:
 
 
 TOOLS = step("tools", "install_tools")
-BUILD_DEBUG = step("build-debug", "swift_build --build-tests", "", BUILD_FOLDER)
-BUILD_RELEASE = step("build-release", "build_server", "", BUILD_FOLDER)
-BUILD_SIMULATOR = step("build-simulator", "swift_build -c release --product apus-simulate", "", BUILD_FOLDER)
-BUILD_REFERENCE = step("build-reference", "swift_build --product apus-reference", "", BUILD_FOLDER)
+BUILD_DEBUG = step("build-debug", "build_debug --build-tests", "", DEBUG_FOLDER)
+BUILD_RELEASE = step("build-release", "build_server", "", RELEASE_FOLDER)
+BUILD_SIMULATOR = step("build-simulator", "swift_build -c release --product apus-simulate", "", RELEASE_FOLDER)
+BUILD_REFERENCE = step("build-reference", "build_debug --product apus-reference", "", DEBUG_FOLDER)
 
 LINT = step("lint", "lint", "no problems found")
 REFERENCES = step("references", "references", "up to date")
-UNIT = step("unit", "unit --skip", "Test run with", BUILD_FOLDER)
-UNIT_LIBRARY = step("unit-library", "unit --filter", "Test run with", BUILD_FOLDER, PORTS)
+UNIT = step("unit", "unit --skip", "Test run with", DEBUG_FOLDER)
+UNIT_LIBRARY = step("unit-library", "unit --filter", "Test run with", DEBUG_FOLDER, PORTS)
 SCHEDULER = step("scheduler", "run_pytest 600 scripts/checks", PYTEST)
 MODEL = step("model", "model", r"\d+ passed, \d+ failed")
 SIMULATE = step("simulate", "simulate", "seeds, ")
@@ -65,7 +66,7 @@ INSTALL = step("install", "install_packages", PYTEST)
 UPGRADES = [
     # This commit has the first file formats, and no autopilot.
     step("upgrade-ca323a81", "upgrade_from ca323a81 Tests/upgrade/test_upgrade.py", PYTEST),
-    step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade -k 'not with_gateway'", PYTEST),
+    step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade -k 'not with_gateway and not with_modules'", PYTEST),
     step("upgrade-360c19c0", "upgrade_from 360c19c0 Tests/upgrade", PYTEST),
 ]
 

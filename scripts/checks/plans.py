@@ -62,7 +62,7 @@ QUICK = [
     planned(debug(parts.CONFORMANCE), 40, DEBUG, f"{SUITE_JOBS} unit/type/incr unit/keyspace unit/acl-v2 unit/pubsub"),
 ]
 
-# The release build comes first, so that the other builds can compute while its tests wait.
+# The release build has priority, because the longest jobs wait for it.
 LONG_RUNS = [
     BUILD_TOOLS,
     planned(parts.BUILD_RELEASE, 780, HEADERS),

@@ -6,14 +6,22 @@ source "$(dirname "$0")/../common.bash"
 cd "$root"
 # shellcheck source=tools.bash
 source scripts/checks/tools.bash
+# Without cached bytecode, each of the many processes of pytest would compile all tests again.
+unset PYTHONDONTWRITEBYTECODE
 simulator=.build/release/apus-simulate
+# A folder of its own lets the debug build use the cores that the release build leaves idle. Failed assertions name their
+# lines without debug information.
+debug=$root/.build/tests/debug
+debug_options=(--scratch-path .build/tests -debug-info-format none)
+
+build_debug() { swift_build "${debug_options[@]}" "$@"; }
 
 # If APUS_SERVER names another server, nothing needs to be built.
 build_server() { [ -n "${APUS_SERVER:-}" ] || build_release; }
 
 with_debug_build() {
-    export APUS_SERVER=${APUS_SERVER:-"'$root/.build/debug/apus' server"}
-    simulator=.build/debug/apus-simulate
+    export APUS_SERVER=${APUS_SERVER:-"'$debug/apus' server"}
+    simulator=$debug/apus-simulate
     "$@"
 }
 
@@ -54,11 +62,11 @@ lint() {
     echo "no problems found"
 }
 
-references() { .build/debug/apus-reference --check && echo "the references are up to date"; }
+references() { "$debug/apus-reference" --check && echo "the references are up to date"; }
 
 # unit --filter|--skip runs the tests of the library, or all others. Beside tests that compute, dozens of the library's
 # servers would wait for a free thread, and their timers would take most of the CPU.
-unit() { swift test --skip-build "$1" '^LibraryTests\.'; }
+unit() { swift test "${debug_options[@]}" --skip-build "$1" '^LibraryTests\.'; }
 
 model() { "$python" Tests/model/check.py "$@"; }
 
@@ -117,10 +125,11 @@ install_built_packages() {
 
 kubernetes() { PYTHONPATH=Tests/integration run_pytest 900 Tests/kubernetes "$@"; }
 
-# Runs the fuzzer, and the integration tests of work that threads share, under ThreadSanitizer.
+# Runs the fuzzer, and the integration tests of work that threads share, under ThreadSanitizer. The last ones involve the
+# archive and the tier.
 races() {
     local reports=$cache/test/races files=(workers pubsub tracking blocking monitor users transactions saving)
-    swift_build --sanitize=thread --scratch-path .build/races --product apus || return
+    swift_build --sanitize=thread -Xswiftc -Onone --scratch-path .build/races --product apus || return
     rm -rf "$reports" && mkdir "$reports"
     export TSAN_OPTIONS="log_path=$reports/report suppressions=$root/Tests/fuzz/races.txt"
     export APUS_SERVER="$root/.build/races/debug/apus server" APUS_TEST_WORKERS=4
@@ -128,6 +137,7 @@ races() {
     fuzz --workers 4 --reply-timeout 120 --seconds 60 || status=1
     # This server is many times slower, so only the reports count, and not whether the tests pass.
     run_pytest 600 "${paths[@]/%/.py}" --quick --tb=no -n "$(nproc)" || true
+    with_cold_values tiered run_pytest 180 Tests/integration/test_{transactions,archive}.py --tb=no -n 2 || true
     local found
     found=$(find "$reports" -type f -exec grep -h '^SUMMARY' {} + | sort | uniq -c) || true
     [ -z "$found" ] || { printf '%s\nthe reports of these data races are in %s\n' "$found" "$reports" && return 1; }
