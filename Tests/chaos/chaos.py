@@ -6,6 +6,7 @@ and with transactions across shards, which must be atomic and isolated. Queries 
 A seed repeats the choice of faults, but not the timing of the servers.
 With --autopilot, the nodes run the cluster themselves, and return from their faults with other files than their own.
 With --refusals, shards are full, paused or down, or move slots key by key, and clients publish, subscribe and leave.
+With --swarm, random features meet random faults. That test has its own options: see --swarm --help.
 """
 
 import argparse
@@ -21,6 +22,8 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from functools import partial
 
+import swarm.main
+import swarm.options
 from autopilot_trial import AutopilotTrial
 from control_trial import EXPECTED, ControlTrial
 from mishaps import KINDS
@@ -149,13 +152,16 @@ def verdict(total: Tally, arguments: argparse.Namespace) -> tuple[bool, str]:
 
 
 def main() -> int:
-    arguments = parse_arguments()
+    is_swarm = "--swarm" in sys.argv
+    arguments = swarm.options.parse_arguments(sys.argv[1:]) if is_swarm else parse_arguments()
     # Ctrl-C ends this process at once. The kernel then kills the jobs and their servers.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     probe = subprocess.run(["unshare", "--net", "true"], capture_output=True, text=True)
     if probe.returncode != 0:
         print(f"chaos skipped: it needs a network namespace, which root can create ({probe.stderr.strip()})")
         return 0
+    if is_swarm:
+        return swarm.main.main(arguments)
 
     jobs = settings_of_jobs(arguments)
     counts = (arguments.faults, arguments.writes, arguments.transactions)

@@ -49,7 +49,7 @@ class Servers:
         """Writes each node's view of the cluster into its folder."""
         for server in filter(lambda server: server.is_running, self.servers):
             with contextlib.suppress(Unsettled):
-                replies = server.pipeline([("CLUSTER", "NODES"), ("CLUSTER", "INFO"), ("INFO", "replication")])
+                replies = server.pipeline([("CLUSTER", "NODES"), ("CLUSTER", "INFO"), ("INFO", "everything")])
                 (server.folder / "view.txt").write_bytes(b"\n".join(replies))
 
     def wait_until(self, attempt: Callable[[], Result]) -> Result:

@@ -4,7 +4,7 @@ import contextlib
 import itertools
 import shutil
 import signal
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -38,10 +38,12 @@ class FleetLayout(Layout):
 
 
 class Fleet(Servers):
-    def __init__(self, folder: Path, settings: Settings) -> None:
+    def __init__(
+        self, folder: Path, settings: Settings, make_server: Callable[[int, int, Path, Settings], Server] = Server
+    ) -> None:
         # There are addresses for one more shard, and for one more node.
         numbers = range(1, settings.node_count + settings.replicas + 3)
-        self.nodes = [Server(0, number, folder, settings) for number in numbers]
+        self.nodes = [make_server(0, number, folder, settings) for number in numbers]
         self.clones = {node: Server(1, number, folder, settings) for number, node in enumerate(self.nodes, 1)}
         super().__init__([*self.nodes, *self.clones.values()], settings)
         self._settings = settings
@@ -61,11 +63,16 @@ class Fleet(Servers):
 
     # Nodes and their folders
 
-    def add(self) -> Server:
-        """Starts an empty node, and keeps a copy of its folder from the time before it has a role."""
+    def start_empty(self) -> Server:
+        """Starts an empty node at an unused address, and does not wait until it listens."""
         node = self._unused.pop(0)
         self.replace_folder(node, None)
         node.start()
+        return node
+
+    def add(self) -> Server:
+        """Starts an empty node, and keeps a copy of its folder from the time before it has a role."""
+        node = self.start_empty()
         self.wait_until(partial(node.call, "CLUSTER", "MYID"))
         self.copy_folder(node)
         return node

@@ -94,12 +94,12 @@ integration() {
 
 crash() { timeout 7200 "$python" Tests/crash/crash.py "$@"; }
 
-# The chaos test shares wire.py with the integration tests. It limits each of its waits, so it needs no timeout.
+# The chaos test shares modules with the integration tests and the fuzzer. It limits each of its waits, so it needs no timeout.
 # It needs a network namespace, which a user other than root gets inside a user namespace.
 chaos() {
     local wrapper=()
     if [ "$(id -u)" -ne 0 ] && unshare --map-root-user true 2>/dev/null; then wrapper=(unshare --map-root-user); fi
-    PYTHONPATH=Tests/integration "${wrapper[@]}" "$python" Tests/chaos/chaos.py "$@"
+    PYTHONPATH=Tests/integration:Tests/fuzz "${wrapper[@]}" "$python" Tests/chaos/chaos.py "$@"
 }
 
 fuzz() { timeout 7200 "$python" Tests/fuzz/fuzz.py "$@"; }

@@ -1,0 +1,1 @@
+"""Tests random combinations of features under random faults. docs/internals/swarm.md describes it."""

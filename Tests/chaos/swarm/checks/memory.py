@@ -1,0 +1,44 @@
+"""Checks that no node evicts keys while it has room, and that each stays within its bound of resident memory."""
+
+from collections.abc import Iterator
+from functools import partial
+
+from swarm.draw import MB
+from swarm.site import Site, retry
+
+#: docs/performance.md gives a peak of 158 MiB beyond an empty server for a `maxmemory` of 128 MiB. That excess is
+#: buffers, which are no smaller with less memory. So it counts as a size, and not as a ratio.
+EXCESS_BYTES = (158 - 128) * MB
+#: A command needs three times the size of its tiered values (docs/cold-values.md).
+READ_FACTOR = 3
+
+
+class MemoryWatch:
+    """Create it while the nodes are empty."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._empty_bytes = max(node.take_peak_bytes() for node in site.running)
+        self._read_bytes = 0
+
+    def allow_read(self, byte_count: int) -> None:
+        """Raises the bound for the rest of the run, because the allocator returns memory only by and by."""
+        self._read_bytes = max(self._read_bytes, byte_count)
+
+    def excesses(self) -> Iterator[str]:
+        """Looks at the peaks since the last call."""
+        bound = self._site.draw.sizes.memory_bytes + EXCESS_BYTES + READ_FACTOR * self._read_bytes
+        peaks = {node: node.take_peak_bytes() - self._empty_bytes for node in self._site.nodes}
+        node = max(peaks, key=peaks.__getitem__)
+        text = f"{node} had {peaks[node] // MB} MB resident beyond an empty server, and its bound is {bound // MB} MB"
+        self._site.journal.note(text)
+        if peaks[node] > bound:
+            yield text
+
+    def take_eviction_count(self) -> int:
+        """Returns the evictions since the last call. The check of the writes finds those of nodes that were killed."""
+        count = 0
+        for node in self._site.running:
+            count += int(retry(partial(node.fields, "INFO", "stats"))["evicted_keys"])
+            retry(partial(node.call, "CONFIG", "RESETSTAT"))
+        return count

@@ -1,0 +1,1 @@
+"""The clients that use the gateway during a round."""

@@ -1,0 +1,42 @@
+"""The forms in which a client sends several commands together."""
+
+import random
+from collections.abc import Sequence
+from enum import Enum, auto
+
+from swarm.draw import Draw, Feature
+from swarm.site import Words
+
+#: Runs the commands in its arguments, each of which follows its number of words. It declares no keys.
+BODY = """
+    local position = 2
+    while position <= #ARGV do
+        local last = position + ARGV[position]
+        redis[ARGV[1]](unpack(ARGV, position + 1, last))
+        position = last + 1
+    end
+    return redis.status_reply('OK')
+"""
+LIBRARY = f"#!lua name=swarm\nredis.register_function('run_all', function(KEYS, ARGV) {BODY} end)"
+
+
+class Form(Enum):
+    PIPELINE = auto()
+    TRANSACTION = auto()
+    SCRIPT = auto()
+    FUNCTION = auto()
+
+    @classmethod
+    def choose(cls, draw: Draw, chance: random.Random) -> "Form":
+        scripts = [cls.SCRIPT, cls.FUNCTION] if Feature.SCRIPTS in draw else []
+        return chance.choice([cls.PIPELINE, cls.PIPELINE, cls.TRANSACTION, *scripts])
+
+    def wrap(self, commands: Sequence[Words], ignores_errors: bool = False) -> list[Words]:
+        """Returns the commands to send. `ignores_errors` lets a script go on after a command has failed."""
+        if self is Form.PIPELINE:
+            return list(commands)
+        if self is Form.TRANSACTION:
+            return [("MULTI",), *commands, ("EXEC",)]
+        start = ("EVAL", BODY) if self is Form.SCRIPT else ("FCALL", "run_all")
+        arguments = [word for words in commands for word in (len(words), *words)]
+        return [(*start, 0, "pcall" if ignores_errors else "call", *arguments)]

@@ -1,0 +1,106 @@
+"""The files that all nodes share: those of `apus init`, the certificates and the archive."""
+
+import ssl
+from pathlib import Path
+
+from archive_check import run_tool
+from certificates import Authority, secure_wire
+from settings import GATEWAY_PORT, PORT, host_of
+from swarm.draw import Draw, Feature
+from wire import Wire
+
+NODE_COUNT = 9
+NODE_TIMEOUT_SECONDS = 2
+HIDDEN_FLUSHDB = "FLUSHDB-HIDDEN"
+
+Directives = dict[str, object]
+
+
+class Deployment:
+    def __init__(self, folder: Path, draw: Draw) -> None:
+        self.folder = folder
+        self.draw = draw
+        self.file = folder / "init/apus.conf"
+        self.archive_url = f"file://{folder}/mount/archive"
+        (folder / "store").mkdir()
+        self.mount_store(True)
+        seeds = [f"{host_of(0, number + 1)}:{PORT}" for number in range(NODE_COUNT)]
+        archive = ["--archive-url", self.archive_url] if Feature.ARCHIVE in draw else []
+        run_tool("init", self.file.parent, "--maxmemory", draw.sizes.memory_bytes, *archive, "--seeds", *seeds)
+        self._authority = Authority(folder) if Feature.TLS in draw else None
+        self._context: ssl.SSLContext | None = self._authority.context() if self._authority else None
+
+    def mount_store(self, is_reachable: bool) -> None:
+        """The path of the archive has a link. While that leads to a file, each access fails."""
+        link = self.folder / "new-mount"
+        link.symlink_to("store" if is_reachable else self.file)
+        link.replace(self.folder / "mount")
+
+    def password(self, user: str) -> str:
+        return (self.file.parent / f"{user}-password").read_text().strip()
+
+    def connect(self, host: str, port: int, user: str, timeout_seconds: float) -> Wire:
+        """Raises OSError or Closed unless the user is logged in."""
+        address = (host, port)
+        wire: Wire
+        if self._context:
+            wire = secure_wire(address, self._context, timeout=timeout_seconds)
+        else:
+            wire = Wire(address, timeout_seconds)
+        if (reply := wire.call("AUTH", user, self.password(user))) != "OK":
+            wire.close()
+            raise ConnectionError(f"{host}:{port} answers AUTH with {reply}")
+        return wire
+
+    def run_cluster_tool(self, host: str, *words: object) -> str:
+        """Runs `apus cluster` as the administrator. Raises Violation if it fails."""
+        login = ["--user", "admin", "--password-file", self.file.parent / "admin-password"]
+        encryption = self._authority.tool_options() if self._authority else []
+        return run_tool("cluster", *words, "--node", f"{host}:{PORT}", *login, *encryption)
+
+    def storage_options(self) -> list[str]:
+        """Returns the options that a server needs to load the files of a node, within the same memory."""
+        draw, sizes = self.draw, self.draw.sizes
+        directives: Directives = {
+            "maxmemory": sizes.memory_bytes,
+            "appendonly": "yes" if Feature.APPEND_ONLY in draw else "no",
+            "appendfsync": sizes.fsync_policy,
+            "io-threads": sizes.worker_count if Feature.WORKERS in draw else 1,
+        }
+        if Feature.COMPRESSION in draw:
+            directives |= {"value-compression": "yes", "cold-after": 1}
+        if Feature.TIER in draw:
+            directives |= {"tier-dir": "tier", "tier-size": sizes.tier_bytes}
+        renaming = ["--rename-command", "FLUSHDB", HIDDEN_FLUSHDB] if Feature.RENAMING in draw else []
+        return options_of(directives) + renaming
+
+    def node_options(self, host: str, folder: Path) -> list[str]:
+        """Returns the file of `apus init`, and the options that change it."""
+        draw, sizes = self.draw, self.draw.sizes
+        directives: Directives = {
+            "bind": host,
+            "bind-source-addr": host,
+            "http-bind": host,
+            "dir": folder,
+            "enable-debug-command": "yes",
+            "repl-backlog-size": sizes.backlog_bytes,
+            # With the default times, a round would take minutes.
+            "cluster-node-timeout": 1000 * NODE_TIMEOUT_SECONDS,
+            "repl-diskless-sync-delay": 0,
+            # No run lasts until the autopilot would balance, so the cluster must not wait for that.
+            "cluster-autopilot-balance-after": 0,
+        }
+        if Feature.ARCHIVE in draw:
+            interval = f"{sizes.upload_milliseconds}ms"
+            directives |= {"archive-interval": interval, "archive-spool-size": sizes.spool_bytes}
+        if Feature.EVICTION in draw:
+            directives["maxmemory-policy"] = sizes.eviction_policy
+        if Feature.TLS in draw:
+            directives |= {"port": 0, "tls-port": PORT, "gateway-port": 0, "gateway-tls-port": GATEWAY_PORT}
+            directives |= {"tls-cluster": "yes", "tls-replication": "yes"}
+        certificates = self._authority.directives() if self._authority else []
+        return [str(self.file), *options_of(directives), *self.storage_options(), *map(str, certificates)]
+
+
+def options_of(directives: Directives) -> list[str]:
+    return [word for name, value in directives.items() for word in (f"--{name}", str(value))]

@@ -1,0 +1,1 @@
+"""The operations and disruptions of a round."""

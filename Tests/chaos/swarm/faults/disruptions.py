@@ -1,0 +1,108 @@
+"""The failures of machines, networks and disks. Each has ended when its function returns.
+
+A disruption takes at most one node away, which the write quorum covers.
+"""
+
+import contextlib
+import signal
+import time
+from collections.abc import Callable
+
+from servers import Unsettled
+from swarm.deployment import NODE_TIMEOUT_SECONDS
+from swarm.draw import Fault
+from swarm.faults.scene import Scene
+from swarm.node import Node
+from swarm.site import PATIENCE_SECONDS
+
+
+def kill(scene: Scene) -> None:
+    node = _victim(scene, "kill")
+    node.kill()
+    _last(scene)
+    node.start()
+
+
+def restart(scene: Scene) -> None:
+    node = _victim(scene, "send SIGTERM to")
+    node.terminate(PATIENCE_SECONDS)
+    node.start()
+
+
+def wipe(scene: Scene) -> None:
+    """An empty node takes the address of a dead one."""
+    node = _victim(scene, "kill, and delete the files of")
+    scene.site.fleet.replace_folder(node, None)
+    _last(scene)
+    node.start()
+
+
+def stop(scene: Scene) -> None:
+    node = _victim(scene, "stop")
+    node.send_signal(signal.SIGSTOP)
+    _last(scene)
+    node.send_signal(signal.SIGCONT)
+
+
+def partition(scene: Scene) -> None:
+    """Cuts a node off from the other nodes, in one direction or both. Clients still reach it."""
+    node = _victim(scene, "cut off")
+    others = ", ".join(each.host for each in scene.site.nodes if each is not node)
+    directions = [f"ip saddr {node.host} ip daddr {{ {others} }}", f"ip saddr {{ {others} }} ip daddr {node.host}"]
+    matches = scene.chance.sample(directions, scene.chance.choice([1, 2, 2]))
+    scene.network.drop(matches)
+    _last(scene)
+    scene.network.deliver(matches)
+
+
+def resync(scene: Scene) -> None:
+    """Closes the links of the replicas. After a new replication id, they need a full copy."""
+    primary = scene.shard.primary
+    new_history = [("DEBUG", "CHANGE-REPL-ID")] if scene.chance.random() < 0.7 else []
+    scene.note(f"disconnect the replicas of {primary}{', with a new id' if new_history else ''}")
+    with contextlib.suppress(Unsettled):
+        primary.pipeline([*new_history, ("CLIENT", "KILL", "TYPE", "replica")])
+
+
+def store_outage(scene: Scene) -> None:
+    deployment = scene.site.deployment
+    scene.note("the store is away")
+    deployment.mount_store(False)
+    _last(scene)
+    deployment.mount_store(True)
+
+
+def slow_disk(scene: Scene) -> None:
+    def delay(milliseconds: int) -> None:
+        scene.note(f"each access to the tiers of {list(scene.shard.members)} takes {milliseconds} ms")
+        for node in scene.shard.members:
+            node.call("CONFIG", "SET", "debug-tier-delay", milliseconds)
+
+    scene.site.fleet.wait_until(lambda: delay(scene.chance.choice([20, 50])))
+    time.sleep(NODE_TIMEOUT_SECONDS)
+    scene.site.fleet.wait_until(lambda: delay(0))
+
+
+def _victim(scene: Scene, action: str) -> Node:
+    node = scene.chance.choice([scene.shard.primary, scene.shard.primary, scene.chance.choice(scene.shard.replicas)])
+    assert isinstance(node, Node)
+    scene.note(f"{action} {node}")
+    return node
+
+
+def _last(scene: Scene) -> None:
+    """Waits for less than the node timeout, or for long enough that a failover begins."""
+    time.sleep(NODE_TIMEOUT_SECONDS * scene.chance.choice([0.05, 0.4, 1.6, 2]))
+    scene.note("the disruption ends")
+
+
+DISRUPTIONS: dict[Fault, Callable[[Scene], None]] = {
+    Fault.KILL: kill,
+    Fault.RESTART: restart,
+    Fault.WIPE: wipe,
+    Fault.STOP: stop,
+    Fault.PARTITION: partition,
+    Fault.RESYNC: resync,
+    Fault.STORE_OUTAGE: store_outage,
+    Fault.SLOW_DISK: slow_disk,
+}

@@ -1,0 +1,135 @@
+"""The operations on the data: saves, large reads, a full shard, and ways back to earlier data."""
+
+import contextlib
+import shutil
+from collections.abc import Callable
+from functools import partial
+
+from cluster import require_synchronized
+from servers import Unsettled
+from swarm.checks.copies import back_up
+from swarm.clients import ballast, documents
+from swarm.clients.random_commands import SCRATCH_DATABASE
+from swarm.deployment import HIDDEN_FLUSHDB
+from swarm.draw import BASE_BYTES, KB, MB, Fault, Feature
+from swarm.faults import topology
+from swarm.faults.scene import Scene
+from swarm.findings import Check, Finding
+from swarm.site import Words, retry
+from wire import Error
+
+FILLER_BYTES = 8 * KB
+FILLERS_PER_BATCH = 32
+
+
+def save(scene: Scene) -> None:
+    """Each node of the shard writes a snapshot or rewrites its append-only file."""
+    for node in scene.shard.members:
+        words = scene.chance.choice([("BGSAVE", "SCHEDULE"), ("BGREWRITEAOF",)])
+        scene.note(f"{words[0]} on {node}")
+        with contextlib.suppress(Unsettled):
+            node.call(*words)
+
+
+def large_read(scene: Scene) -> None:
+    """One MGET reads all strings of the shard's ballast."""
+    numbers = [each for each in scene.ballast.numbers if ballast.is_string(each) and scene.owns(ballast.name_of(each))]
+    scene.effects.read_bytes = sum(len(ballast.value_of(number)) for number in numbers)
+    scene.note(f"read {scene.effects.read_bytes // MB} MB from the shard of {scene.shard.primary}")
+    [values] = scene.site.send([("MGET", *map(ballast.name_of, numbers))])
+    if any(value and value != ballast.value_of(number) for number, value in zip(numbers, values, strict=True)):
+        scene.effects.findings.append(Finding(Check.WRITES, "a large MGET has returned other bytes"))
+
+
+def fill(scene: Scene) -> None:
+    """Writes hashes until the shard evicts or refuses. Then it removes a field from each, and deletes them."""
+    site, draw = scene.site, scene.site.draw
+    room_bytes = draw.sizes.memory_bytes - BASE_BYTES + (draw.sizes.tier_bytes if Feature.TIER in draw else 0)
+    tag, names = scene.hash_tag(), list[str]()
+
+    def takes_more() -> bool:
+        batch = [f"{tag}filler:{len(names) + number}" for number in range(FILLERS_PER_BATCH)]
+        writes = [("HSET", name, "body", scene.chance.randbytes(FILLER_BYTES), "draft", 1) for name in batch]
+        with site.gateway() as wire:
+            errors = [reply for reply in wire.pipeline(writes) if isinstance(reply, Error)]
+        if errors and not errors[0].startswith("OOM"):
+            raise Unsettled(f"a filler gets the reply {errors[0]}")
+        names.extend(batch)
+        return not errors and not has_evicted()
+
+    def has_evicted() -> bool:
+        for node in scene.shard.members if Feature.EVICTION in draw else ():
+            with contextlib.suppress(Unsettled):
+                if node.is_running and node.fields("INFO", "stats")["evicted_keys"] != "0":
+                    return True
+        return False
+
+    scene.note(f"fill the shard of {scene.shard.primary}")
+    while len(names) * FILLER_BYTES < 4 * room_bytes and retry(takes_more):
+        pass
+    held_bytes = len(names) * FILLER_BYTES + ballast.bytes_per_shard(draw)
+    scene.note(f"it is full with {held_bytes // MB} of {room_bytes // MB} MB")
+    if held_bytes < room_bytes / 2:
+        symptom = f"a shard is full with {held_bytes // MB} MB, and has room for {room_bytes // MB} MB"
+        scene.effects.findings.append(Finding(Check.ROOM, symptom))
+    site.send([("HDEL", name, "draft") for name in names])
+    site.send([("DEL", name) for name in names])
+
+
+def flush(scene: Scene) -> None:
+    name = HIDDEN_FLUSHDB if Feature.RENAMING in scene.site.draw else "FLUSHDB"
+    scene.note(f"{name} of the database {SCRATCH_DATABASE}")
+    mode = scene.chance.choice(["SYNC", "ASYNC"])
+    scene.site.send([("SELECT", SCRATCH_DATABASE), ("SET", "flushed", 1), (name, mode)])
+
+
+def reindex(scene: Scene) -> None:
+    index = scene.chance.choice(list(documents.SCHEMAS))
+    scene.note(f"drop the index {index}, and create it again")
+    scene.site.send([("FT._DROPINDEXIFX", index)])
+    documents.create_index(scene.site, index)
+
+
+def restore(scene: Scene) -> None:
+    """Replaces the data of the cluster by its own backup."""
+    site = scene.site
+    folder = back_up(site)
+    scene.note("restore the cluster from its own backup")
+    site.run_cluster_tool("restore", folder, "--flush", "--yes")
+    shutil.rmtree(folder)
+
+
+def rollback(scene: Scene) -> None:
+    """All nodes of the shard go back to their last snapshots, which lack one write."""
+    site, shard = scene.site, scene.shard
+    name = f"{scene.hash_tag()}rolled-back"
+
+    def on_all_members(words: Words) -> None:
+        retry(partial(require_synchronized, shard.primary, shard.replicas))
+        for node in shard.members:
+            retry(partial(node.call, *words))
+
+    scene.note(f"roll {list(shard.members)} back with DEBUG RELOAD NOSAVE")
+    site.send([("SET", name, "saved")])
+    on_all_members(("SAVE",))
+    site.send([("SET", name, "discarded")])
+    on_all_members(("DEBUG", "RELOAD", "NOSAVE"))
+    if Feature.APPEND_ONLY in site.draw:
+        on_all_members(("BGREWRITEAOF",))  # As in Redis, the append-only file knows nothing of the reload.
+
+
+OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
+    Fault.FAILOVER: topology.failover,
+    Fault.MOVE_SLOTS: topology.move_slots,
+    Fault.MOVE_KEYS: topology.move_keys,
+    Fault.REPLACE_NODE: topology.replace_node,
+    Fault.ADD_SHARD: topology.add_shard,
+    Fault.REMOVE_SHARD: topology.remove_shard,
+    Fault.SAVE: save,
+    Fault.LARGE_READ: large_read,
+    Fault.FILL: fill,
+    Fault.FLUSH: flush,
+    Fault.REINDEX: reindex,
+    Fault.RESTORE: restore,
+    Fault.ROLLBACK: rollback,
+}

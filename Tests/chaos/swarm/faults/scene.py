@@ -1,0 +1,49 @@
+"""What a fault needs to know about its round."""
+
+import itertools
+import random
+from dataclasses import dataclass, field
+
+from fleet import FleetLayout, Shard
+from network import Network
+from swarm.clients.ballast import Ballast
+from swarm.findings import Finding
+from swarm.site import Site
+from workload import slot_of
+
+
+@dataclass
+class Effects:
+    """What the faults of a round tell the checks."""
+
+    #: The bytes of the values that one command has read.
+    read_bytes: int = 0
+    findings: list[Finding] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Scene:
+    site: Site
+    network: Network
+    ballast: Ballast
+    #: The layout before the faults.
+    layout: FleetLayout
+    #: Both faults of a round aim at this shard, so that they meet.
+    shard: Shard
+    #: Each fault has its own, because they run in different threads.
+    chance: random.Random
+    effects: Effects
+
+    def note(self, text: str) -> None:
+        self.site.journal.note(text)
+
+    def owns(self, name: str) -> bool:
+        """Whether the shard has the key with this name, which has no hash tag."""
+        return self.layout.owner(slot_of(f"{{{name}}}")) is self.shard.primary
+
+    def hash_tag(self) -> str:
+        """Returns a tag that puts a key on the shard."""
+        return next(f"{{{number}}}" for number in itertools.count() if self.owns(str(number)))
+
+    def other_shard(self) -> Shard:
+        return self.chance.choice([shard for shard in self.layout.shards if shard != self.shard])

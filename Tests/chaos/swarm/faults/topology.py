@@ -1,0 +1,125 @@
+"""The operations that change roles, slots and members.
+
+A disruption may make an operation fail, which is no finding. The cluster must become healthy in any case.
+"""
+
+import contextlib
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from cluster import require_no_migration
+from fleet import FleetLayout
+from servers import Server, Unsettled, Violation
+from settings import PORT, SHARD_COUNT
+from swarm.clients.tokens import keys_in
+from swarm.draw import Fault
+from swarm.faults.scene import Scene
+from swarm.site import PATIENCE_SECONDS, Site, ask, retry, talking_to
+from workload import slot_of
+
+SHARD_SIZE = 3
+DATABASE_COUNT = 16
+
+
+def prepare(site: Site, operation: Fault | None) -> FleetLayout:
+    """Gives the cluster the number of shards that the operation needs, and no spare node."""
+    layout = site.wait_for_health()
+    surplus = [*layout.spares, *(node for shard in layout.shards for node in shard.replicas[SHARD_SIZE - 1 :])]
+    if operation is Fault.ADD_SHARD and len(layout.shards) > SHARD_COUNT:
+        surplus += layout.shards[-1].members[:SHARD_SIZE]
+    if surplus:
+        _drain(site, surplus)
+        layout = site.wait_for_health()
+    if operation is Fault.REMOVE_SHARD and len(layout.shards) == SHARD_COUNT:
+        _add(site, SHARD_SIZE)
+        layout = site.wait_for_health()
+    return layout
+
+
+def failover(scene: Scene) -> None:
+    replica = scene.chance.choice(scene.shard.replicas)
+    with _attempt(scene, f"CLUSTER FAILOVER on {replica}"):
+        replica.call("CLUSTER", "FAILOVER")
+
+
+def move_slots(scene: Scene) -> None:
+    """Moves some hundreds of slots atomically."""
+    source, target = scene.shard.primary, scene.other_shard().primary
+    slot = scene.chance.choice(_busy_slots(scene))
+    first, last = next((first, last) for first, last, _ in scene.layout.ranges if first <= slot <= last)
+    bounds = max(first, slot - 150), min(last, slot + 150)
+    with _attempt(scene, f"move the slots {bounds} from {source} to {target}"):
+        source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *bounds, "NODE", target.identifier)
+
+
+def move_keys(scene: Scene) -> None:
+    """Moves some slots key by key, as `redis-cli --cluster reshard` does."""
+    source, target = scene.shard.primary, scene.other_shard().primary
+    slots = _busy_slots(scene)
+    try:
+        for slot in scene.chance.sample(slots, min(4, len(slots))):
+            scene.note(f"move the slot {slot} key by key from {source} to {target}")
+            _move_slot(scene.site, slot, source, target)
+    except Unsettled as reason:
+        # On a busy machine, a failover can come at any time.
+        scene.note(f"close the slot with the tool, because {reason}")
+        retry(partial(_close_slots, scene.site))
+
+
+def replace_node(scene: Scene) -> None:
+    _add(scene.site, 1)
+    _drain(scene.site, [scene.chance.choice(scene.shard.members)])
+
+
+def add_shard(scene: Scene) -> None:
+    _add(scene.site, SHARD_SIZE)
+
+
+def remove_shard(scene: Scene) -> None:
+    _drain(scene.site, scene.shard.members)
+
+
+def _add(site: Site, count: int) -> None:
+    site.journal.note(f"start the new nodes {[site.fleet.start_empty() for _ in range(count)]}")
+
+
+def _drain(site: Site, nodes: Sequence[Server]) -> None:
+    site.journal.note(f"drain {list(nodes)}")
+    for node in nodes:
+        retry(partial(site.fleet.drain, [node]))
+
+
+def _busy_slots(scene: Scene) -> list[int]:
+    """Returns the slots of the shard that have keys of the ledger."""
+    names = [key.name.decode() for key in keys_in(0)]
+    return [slot_of(f"{{{name}}}") for name in names if scene.owns(name)] or [slot_of(scene.hash_tag())]
+
+
+def _move_slot(site: Site, slot: int, source: Server, target: Server) -> None:
+    require_no_migration(source)
+    target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.identifier)
+    source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.identifier)
+    options = (1000 * PATIENCE_SECONDS, "REPLACE", "AUTH2", "admin", site.deployment.password("admin"))
+    with talking_to(source), source.connect(PATIENCE_SECONDS) as wire:
+        for database in range(DATABASE_COUNT):
+            while names := ask(wire, [("SELECT", database), ("CLUSTER", "GETKEYSINSLOT", slot, 10)])[1]:
+                ask(wire, [("MIGRATE", target.host, PORT, name, database, *options) for name in names])
+    for node in target, source:
+        node.call("CLUSTER", "SETSLOT", slot, "NODE", target.identifier)
+
+
+def _close_slots(site: Site) -> None:
+    # The exit code also reports warnings that have nothing to do with slots.
+    with contextlib.suppress(Violation):
+        site.deployment.run_cluster_tool(site.running[0].host, "check", "--fix", "--yes")
+    if open_ends := [node for node in site.running if b"[" in node.call("CLUSTER", "NODES")]:
+        raise Unsettled(f"{open_ends} have open slots")
+
+
+@contextlib.contextmanager
+def _attempt(scene: Scene, description: str) -> Iterator[None]:
+    scene.note(description)
+    try:
+        yield
+    except Unsettled as reason:
+        scene.note(f"that has failed: {reason}")

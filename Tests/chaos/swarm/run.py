@@ -1,0 +1,183 @@
+"""Takes one cluster through the rounds of a draw, until a round has findings."""
+
+import random
+import shutil
+import tempfile
+import time
+from concurrent.futures import Executor, ThreadPoolExecutor, wait
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from network import Network
+from servers import Exited, Unsettled, Violation
+from swarm.checks import copies
+from swarm.checks.digests import Digests, Original
+from swarm.checks.inspection import Expectation, Inspection, ballast_in
+from swarm.checks.memory import MemoryWatch
+from swarm.clients import ballast, documents, forms
+from swarm.clients.cache import Cache
+from swarm.clients.client import Client, running
+from swarm.clients.random_commands import RandomCommands
+from swarm.clients.tokens import TokenWriter
+from swarm.draw import WITHOUT_CLIENTS, Draw, Fault, Feature, Round
+from swarm.faults import topology
+from swarm.faults.disruptions import DISRUPTIONS
+from swarm.faults.operations import OPERATIONS
+from swarm.faults.scene import Effects, Scene
+from swarm.findings import Check, Finding
+from swarm.ledger import Ledger, Outcome
+from swarm.site import Site, retry
+
+#: The clients get so many writes acknowledged before the faults of a round, and again after them.
+WRITES_AROUND_FAULTS = 60
+
+
+@dataclass(frozen=True)
+class Result:
+    #: The draw, with the rounds that have begun.
+    draw: Draw
+    #: Those of the last round.
+    findings: list[Finding]
+    write_count: int
+    folder: Path
+
+    @property
+    def last_round(self) -> Round:
+        return self.draw.rounds[-1] if self.draw.rounds else Round()
+
+    def discard_files(self) -> None:
+        shutil.rmtree(self.folder)
+
+
+def run(draw: Draw, network: Network) -> Result:
+    """The caller decides whether the files of the result stay."""
+    site = Site(Path(tempfile.mkdtemp(prefix=f"apus-swarm-{draw.seed}-")), draw)
+    ledger, begun, findings = Ledger(), list[Round](), list[Finding]()
+    # The kernel kills a node when the thread that has started it ends. So one thread runs all operations.
+    with ThreadPoolExecutor(1) as operator:
+        try:
+            site.fleet.form()
+            rounds = Rounds(site, network, ledger, operator)
+            for each in draw.rounds:
+                begun.append(each)
+                if findings := rounds.play(each):
+                    break
+        except (Unsettled, Exited, Violation) as problem:
+            findings = [Finding(Check.RECOVERY, str(problem))]
+        finally:
+            site.fleet.save_views()
+            site.fleet.shut_down()
+            network.deliver_all()
+            (site.folder / "schedule.txt").write_text("\n".join(site.journal.lines) + "\n")
+    return Result(replace(draw, rounds=tuple(begun)), findings, ledger.count(Outcome.ACKNOWLEDGED), site.folder)
+
+
+class Rounds:
+    """The clients and the expectations that last from one round to the next. Create it with an empty cluster."""
+
+    def __init__(self, site: Site, network: Network, ledger: Ledger, operator: Executor) -> None:
+        self._site = site
+        self._network = network
+        self._ledger = ledger
+        self._operator = operator
+        self._chance = random.Random(f"rounds {site.draw.seed}")
+        self._memory = MemoryWatch(site)
+        self._ballast = ballast.Ballast(site)
+        self._random_commands = retry(lambda: RandomCommands(site))
+        self._cache = Cache(site) if Feature.TRACKING in site.draw else None
+        self._clients: list[Client] = [self._ballast, self._random_commands]
+        self._clients += [TokenWriter(site, name, ledger) for name in ("first", "second")]
+        self._clients += [self._cache] if self._cache else []
+        self._clients += [documents.DocumentWriter(site)] if Feature.SEARCH in site.draw else []
+        self._ballast_digests = self._load()
+
+    def play(self, faults: Round) -> list[Finding]:
+        site, effects = self._site, Effects()
+        site.journal.note(f"the round {faults} begins")
+        retry(self._random_commands.refill)
+        span = self._cause(faults, effects)
+
+        is_full = faults.operation is Fault.FILL
+        may_have_evicted = is_full and Feature.EVICTION in site.draw
+        if may_have_evicted:
+            self._ledger.allow_evictions(until=time.time())
+        expected = Expectation(self._ledger, self._cache, self._ballast_digests, may_have_evicted, span)
+        chance = self._new_chance()
+        findings = site.fleet.wait_until(lambda: Inspection(site, expected, chance).findings()) + effects.findings
+
+        seen = [finding for client in self._clients for finding in client.take_findings()]
+        if count := self._memory.take_eviction_count():
+            seen.append(Finding(Check.ROOM, f"{count} keys were evicted"))
+        findings += [finding for finding in dict.fromkeys(seen) if not (is_full and finding.check is Check.ROOM)]
+        self._memory.allow_read(effects.read_bytes)
+        findings += [Finding(Check.MEMORY, text) for text in self._memory.excesses()]
+        if may_have_evicted and not findings:
+            self._ballast.load(self._ballast.numbers)
+        return findings
+
+    def _load(self) -> Digests:
+        """Returns the digests of the ballast."""
+        site = self._site
+        site.journal.note("load the data")
+        if Feature.SCRIPTS in site.draw:
+            site.send([("FUNCTION", "LOAD", "REPLACE", forms.LIBRARY)])
+        for index in documents.SCHEMAS if Feature.SEARCH in site.draw else ():
+            documents.create_index(site, index)
+        self._ballast.load(self._ballast.numbers)
+        if Feature.ARCHIVE in site.draw:
+            copies.wait_for_archive(site)
+        digests = ballast_in(site.fleet.wait_until(lambda: Original(site.fleet.healthy_layout())).digests)
+        if missing := len(self._ballast.numbers) - len(digests):
+            raise Violation(f"{missing} keys of the ballast are missing after it was loaded")
+        return digests
+
+    def _cause(self, faults: Round, effects: Effects) -> tuple[float, float]:
+        """Returns the Unix times between which the clients have run without a break."""
+        site, start = self._site, time.time()
+        with running(self._clients):
+            self._wait_for_writes()
+            layout = topology.prepare(site, faults.operation)
+            site.journal.note(f"the cluster has {layout}")
+            shard = self._chance.choice(layout.shards)
+            scene = Scene(site, self._network, self._ballast, layout, shard, self._new_chance(), effects)
+            if faults.operation not in WITHOUT_CLIENTS:
+                self._overlap(faults, scene)
+                site.wait_for_health()
+                site.journal.note("the cluster is healthy")
+                self._wait_for_writes()
+        end = time.time()
+        if faults.operation in WITHOUT_CLIENTS:
+            OPERATIONS[faults.operation](scene)
+        return start, end
+
+    def _overlap(self, faults: Round, scene: Scene) -> None:
+        """Begins the disruption shortly before the operation, or up to a second after it."""
+        lead_seconds = self._chance.choice([-0.05, -0.05, 0.002, 0.02, 0.2, 1])
+        other_scene = replace(scene, chance=self._new_chance())
+
+        def operate() -> None:
+            time.sleep(max(0, -lead_seconds))
+            if faults.operation:
+                OPERATIONS[faults.operation](scene)
+
+        operation = self._operator.submit(operate)
+        try:
+            if faults.disruption:
+                time.sleep(max(0, lead_seconds))
+                DISRUPTIONS[faults.disruption](other_scene)
+        finally:
+            wait([operation])
+        operation.result()
+
+    def _wait_for_writes(self) -> None:
+        start = time.time()
+
+        def require_writes() -> None:
+            if (count := self._ledger.count(Outcome.ACKNOWLEDGED, since=start)) < WRITES_AROUND_FAULTS:
+                raise Unsettled(f"only {count} writes were acknowledged")
+
+        self._site.fleet.wait_until(require_writes)
+
+    def _new_chance(self) -> random.Random:
+        """Returns a random source whose use does not change the later choices of the run."""
+        return random.Random(self._chance.random())

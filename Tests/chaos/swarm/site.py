@@ -1,0 +1,112 @@
+"""The cluster of one run, and the ways to reach it while some of its nodes fail."""
+
+import contextlib
+import time
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, TypeVar
+
+from fleet import Fleet, FleetLayout
+from schedule import Journal
+from servers import Unsettled, Violation
+from settings import Settings
+from swarm.deployment import Deployment
+from swarm.draw import Draw
+from swarm.node import Node
+from wire import Closed, Error, Wire
+
+#: The limit of each wait. Only a failing run reaches it, so it is long enough for a very busy machine.
+PATIENCE_SECONDS = 60
+
+Words = Sequence[object]
+Result = TypeVar("Result")
+
+
+class Site:
+    def __init__(self, folder: Path, draw: Draw) -> None:
+        self.folder = folder
+        self.draw = draw
+        self.journal = Journal()
+        self.deployment = Deployment(folder, draw)
+        # The fleet needs only the shape of the cluster. Its nodes take their options from the deployment.
+        shape = Settings(draw.seed, 2, 1, "off", quorum=1, rate=0, recovery_seconds=PATIENCE_SECONDS)
+        self.fleet = Fleet(folder, shape, partial(Node, self.deployment))
+        self.nodes = [node for node in self.fleet.nodes if isinstance(node, Node)]
+
+    @property
+    def running(self) -> list[Node]:
+        return [node for node in self.nodes if node.is_running]
+
+    def wait_for_health(self) -> FleetLayout:
+        return self.fleet.wait_until(self.fleet.healthy_layout)
+
+    @contextlib.contextmanager
+    def gateway(self, user: str = "admin") -> Iterator[Wire]:
+        """Connects to the first running node that accepts clients. Raises Unsettled if the connection fails."""
+        for node in self.running:
+            try:
+                wire = node.connect_to_gateway(PATIENCE_SECONDS, user)
+            except (OSError, Closed):
+                continue
+            with talking_to(node), wire:
+                yield wire
+            return
+        raise Unsettled("no gateway accepts a client")
+
+    def send(self, commands: Sequence[Words]) -> list[Any]:
+        """Repeats the administrator's commands on a gateway until none fails. They must be safe to repeat."""
+
+        def attempt() -> list[Any]:
+            with self.gateway() as wire:
+                return ask(wire, commands)
+
+        return retry(attempt)
+
+    def run_cluster_tool(self, *words: object, before_each_attempt: Callable[[], None] = lambda: None) -> None:
+        """Runs `apus cluster` on the healthy cluster. It may fail only if roles have changed meanwhile."""
+
+        def attempt() -> None:
+            layout = self.fleet.healthy_layout()
+            before_each_attempt()
+            try:
+                self.deployment.run_cluster_tool(layout.primaries[0].host, *words)
+            except Violation as error:
+                if self.fleet.healthy_layout() != layout:
+                    raise Unsettled(str(error)) from error
+                raise
+
+        self.fleet.wait_until(attempt)
+
+
+@contextlib.contextmanager
+def talking_to(peer: object) -> Iterator[None]:
+    """Turns a lost connection into Unsettled."""
+    try:
+        yield
+    except (OSError, Closed) as error:
+        raise Unsettled(f"{peer} does not answer: {error!r:.200}") from error
+
+
+def ask(wire: Wire, commands: Sequence[Words], batch_size: int = 32) -> list[Any]:
+    """Returns the replies, or raises Unsettled for an error. Short pipelines need little memory on the server."""
+    replies: list[Any] = []
+    for start in range(0, len(commands), batch_size):
+        batch = commands[start : start + batch_size]
+        replies += wire.pipeline(batch)
+        for words, reply in zip(batch, replies[start:], strict=True):
+            if isinstance(reply, Error):
+                raise Unsettled(f"{list(words[:3])!s:.120} gets the reply {reply}")
+    return replies
+
+
+def retry(attempt: Callable[[], Result]) -> Result:
+    """Repeats `attempt` while it raises Unsettled. Unlike `Fleet.wait_until`, it lets another thread end nodes."""
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while True:
+        try:
+            return attempt()
+        except Unsettled as reason:
+            if time.monotonic() > deadline:
+                raise Unsettled(f"after {PATIENCE_SECONDS} s, {reason}") from reason
+        time.sleep(0.15)
