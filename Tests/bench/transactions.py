@@ -4,15 +4,12 @@ Three primaries have one worker each, and no replicas. Clients enter at the firs
 own {c} and {a}. CPU is the time of all nodes, and each ratio is the median of those of alternating rounds.
 """
 
-import asyncio
 import contextlib
 import itertools
-import multiprocessing
 import selectors
 import socket
 import statistics
 import tempfile
-import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -20,20 +17,20 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import rq
-from redis import Redis
-
 import load
 from comparison import KEYS, Report, cpu_nanoseconds
 from gateway import CLIENTS, Entrance
 from gateways import SECRET, Entry, counter, multi
+from job_queues import rq_round
 from nodes import ClusterNode, Node, free_port, join
+from relays import Relays
 from wire import command, wait_for
 
 SCRIPT = "redis.call('SET', KEYS[1], 'xxx') return redis.call('SET', KEYS[2], 'xxx')"
 PLACES = {"the entry node has one of the keys": ("{b}", "{c}"), "it has none": ("{c}", "{a}")}
-#: The delay of a relay in each direction. It is long against the work of the nodes.
-DELAY_SECONDS = 0.02
+#: The round trip through a relay. It is long against the work of the nodes.
+ROUND_TRIP_SECONDS = 0.04
+RQ_JOB_COUNT = 500
 
 
 @dataclass(frozen=True)
@@ -102,35 +99,6 @@ def run(clients: Sequence[Client], seconds: float) -> list[float]:
     return sorted(delay for client in clients for delay in client.delays)
 
 
-@contextlib.contextmanager
-def delaying_relays(targets: dict[int, int]) -> Iterator[None]:
-    """Passes the connections to each port on to its target, with a delay in both directions."""
-    loop = asyncio.new_event_loop()
-
-    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with contextlib.suppress(OSError):
-            while received := await reader.read(1 << 16):
-                loop.call_later(DELAY_SECONDS, writer.write, received)
-        loop.call_later(DELAY_SECONDS, writer.close)
-
-    async def relay(target: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        with contextlib.suppress(OSError):
-            far_reader, far_writer = await asyncio.open_connection("127.0.0.1", target)
-            await asyncio.gather(copy(reader, far_writer), copy(far_reader, writer))
-
-    starts = (asyncio.start_server(partial(relay, target), "127.0.0.1", port) for port, target in targets.items())
-    servers = [loop.run_until_complete(start) for start in starts]
-    thread = threading.Thread(target=loop.run_forever)
-    thread.start()
-    try:
-        yield
-    finally:
-        for server in servers:
-            loop.call_soon_threadsafe(server.close)
-        loop.call_soon_threadsafe(loop.call_later, 5 * DELAY_SECONDS, loop.stop)
-        thread.join()
-
-
 def bus_ports(node: Any) -> set[int]:
     return {int(line[1].partition("@")[2].partition(",")[0]) for line in node.nodes().values()}
 
@@ -147,7 +115,7 @@ def three_shards(folder: Path, is_delayed: bool = False) -> Iterator[list[Any]]:
         nodes.append(ClusterNode("apus", Path(tempfile.mkdtemp(dir=folder)), *options, port=port, workers=1))
         nodes[-1].gateway = Entry(gateway_port)
         relays[relay_port] = port + 10000
-    with delaying_relays(relays if is_delayed else {}), contextlib.ExitStack() as ending:
+    with Relays(relays if is_delayed else {}, ROUND_TRIP_SECONDS), contextlib.ExitStack() as ending:
         for node in nodes:
             ending.callback(node.kill)
             node.start()
@@ -168,7 +136,7 @@ def round_trips(nodes: Sequence[Any], seconds: float) -> None:
         return [place, *(f"{delay(requests) / single:.1f}" for requests in ways)]
 
     single = delay([Request([("SET", "{c}", "xxx")], 1)])
-    assert single > 2 * DELAY_SECONDS, "the links do not pass the relays"
+    assert single > ROUND_TRIP_SECONDS, "the links do not pass the relays"
     title = f"Round trips of a transaction on two shards (its delay : the {1000 * single:.0f} ms of a forwarded SET)"
     Report().table(title, ["", "MSET", "MULTI", "script", "MGET"], itertools.starmap(row, PLACES.items()))
 
@@ -238,31 +206,13 @@ def hot_key(nodes: Sequence[Any], seconds: float) -> None:
     Report().table(f"Transactions of {CLIENTS} clients on one hot key and one other", columns, rows)
 
 
-def work(port: int) -> None:
-    rq.SimpleWorker(["default"], connection=Redis(port=port)).work(burst=True, logging_level="ERROR")
-
-
-def rq_round(port: int, servers: Sequence[Node], job_count: int) -> tuple[float, float, float]:
+def rq_figures(port: int, servers: Sequence[Node]) -> tuple[float, float, float]:
     """Returns the jobs per second of one producer and then of two workers, and the servers' µs of CPU for a job."""
-    queue = rq.Queue(connection=Redis(port=port))
-    queue.connection.flushall()
-    before, start = sum(map(cpu_nanoseconds, servers)), time.perf_counter()
-    for number in range(job_count):
-        queue.enqueue("operator.neg", number)
-    middle = time.perf_counter()
-    workers = [multiprocessing.get_context("fork").Process(target=work, args=[port]) for _ in range(2)]
-    for worker in workers:
-        worker.start()
-    try:
-        # A worker of rq can take a minute to end after its last job.
-        finished = queue.finished_job_registry.key
-        wait_for(lambda: queue.connection.zcard(finished) == job_count, 120, what="all jobs have run")
-        end, cpu = time.perf_counter(), sum(map(cpu_nanoseconds, servers)) - before
-    finally:
-        for worker in workers:
-            worker.kill()
-            worker.join()
-    return job_count / (middle - start), job_count / (end - middle), cpu / 1000 / job_count
+    assert Entry(port).call("FLUSHALL") == "OK"
+    before = sum(map(cpu_nanoseconds, servers))
+    adding, running = rq_round(f"redis://127.0.0.1:{port}", "", RQ_JOB_COUNT)
+    cpu = sum(map(cpu_nanoseconds, servers)) - before
+    return RQ_JOB_COUNT / adding, RQ_JOB_COUNT / running, cpu / 1000 / RQ_JOB_COUNT
 
 
 def rq_jobs(folder: Path, nodes: Sequence[Any], rounds: int) -> None:
@@ -270,7 +220,7 @@ def rq_jobs(folder: Path, nodes: Sequence[Any], rounds: int) -> None:
     setups = {"one Redis": (redis.port, [redis]), "three shards of Apus": (nodes[0].gateway.port, nodes)}
     try:
         redis.start()
-        found = [{name: rq_round(*setup, 500) for name, setup in setups.items()} for _ in range(rounds)]
+        found = [{name: rq_figures(*setup) for name, setup in setups.items()} for _ in range(rounds)]
     finally:
         redis.kill()
     rows = (
