@@ -31,6 +31,7 @@ from maintenance import Maintenance
 from messages import Messages
 from moving import moving
 from nodes import commands_of
+from production import production
 from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
@@ -43,6 +44,7 @@ from writes_while_saving import writes_while_saving
 
 #: The parts of the benchmark in their default order, each with the function that runs it.
 PARTS = {
+    "production": production,
     "throughput": lambda *setting: CPU(*setting).throughput(cluster=False),
     "cluster": lambda *setting: CPU(*setting).throughput(cluster=True),
     "single": lambda *setting: CPU(*setting).single_client(),

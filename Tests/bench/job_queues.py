@@ -74,6 +74,8 @@ async def run_bullmq(url: str, tag: str, job_count: int) -> tuple[float, float]:
                 await asyncio.sleep(0.005)
         end = time.perf_counter()
     finally:
+        # The worker closes its connection while one of its tasks still reads. asyncio would print that task's error.
+        asyncio.get_running_loop().set_exception_handler(lambda *_: None)
         await worker.close(force=True)
         await queue.close()
     assert sorted(runs) == list(range(job_count))
