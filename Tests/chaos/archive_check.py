@@ -21,7 +21,7 @@ PORT = 6000
 def run_tool(*words: object) -> str:
     done = subprocess.run([COMMAND[0], *map(str, words)], capture_output=True, text=True, timeout=120)
     if done.returncode:
-        raise Violation(f"{done.args} has failed: {done.stderr}")
+        raise Violation(f"apus {' '.join(map(str, words))} has failed: {done.stderr.strip()}")
     return done.stdout
 
 

@@ -6,6 +6,7 @@ import shlex
 import signal
 import subprocess
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
@@ -115,7 +116,7 @@ class Server:
     def pipeline(self, commands: Sequence[Sequence[object]]) -> list[Any]:
         """Returns the replies. Raises Unsettled if one is missing or an error."""
         try:
-            with self.connect(10) as wire:
+            with self._borrow_connection() as wire:
                 replies: list[Any] = wire.pipeline(commands)
         except (OSError, Closed) as error:
             raise Unsettled(f"{self} does not answer: {error!r}") from error
@@ -130,3 +131,6 @@ class Server:
     def fields(self, *words: object) -> dict[str, str]:
         """Returns the reply of a command like INFO as a dictionary."""
         return dict(line.split(":", 1) for line in self.call(*words).decode().splitlines() if ":" in line)
+
+    def _borrow_connection(self) -> AbstractContextManager[Wire]:
+        return self.connect(10)

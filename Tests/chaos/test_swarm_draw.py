@@ -1,5 +1,8 @@
 """What a seed of the swarm draws, how options change it, and how a failure shrinks."""
 
+import runpy
+from pathlib import Path
+
 import pytest
 
 from swarm.draw import DISRUPTIONS, OPERATIONS, WITHOUT_DISRUPTION, Fault, Feature, Round, Wishes, draw, is_possible
@@ -89,3 +92,11 @@ def test_the_table_counts_the_rounds_of_each_pair():
     rows = {line.split()[0]: line.split()[1:4] for line in meetings.table().splitlines()[1:]}
     assert (rows["save"], rows["kill"], rows["stop"]) == (["2", ".", "1"], ["1", ".", "1"], [".", ".", "."])
     assert str(meetings).startswith("4 of ")
+
+
+def test_the_runs_of_ci_together_have_each_feature(monkeypatch):
+    checks = Path(__file__).parents[2] / "scripts/checks"
+    monkeypatch.syspath_prepend(checks)
+    jobs = runpy.run_path(str(checks / "parts.py"))["SWARMS"]
+    runs = [each for job in jobs for each in draws(parse_arguments(job.command[job.command.index("--swarm") :]))]
+    assert {feature for each in runs for feature in each.features} == set(Feature)

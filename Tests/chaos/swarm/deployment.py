@@ -10,7 +10,6 @@ from swarm.draw import Draw, Feature
 from wire import Wire
 
 NODE_COUNT = 9
-NODE_TIMEOUT_SECONDS = 2
 HIDDEN_FLUSHDB = "FLUSHDB-HIDDEN"
 
 Directives = dict[str, object]
@@ -83,9 +82,8 @@ class Deployment:
             "http-bind": host,
             "dir": folder,
             "enable-debug-command": "yes",
+            "enable-protected-configs": "yes",
             "repl-backlog-size": sizes.backlog_bytes,
-            # With the default times, a round would take minutes.
-            "cluster-node-timeout": 1000 * NODE_TIMEOUT_SECONDS,
             "repl-diskless-sync-delay": 0,
             # No run lasts until the autopilot would balance, so the cluster must not wait for that.
             "cluster-autopilot-balance-after": 0,

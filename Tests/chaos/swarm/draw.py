@@ -118,7 +118,7 @@ class Sizes:
 
     @property
     def tier_bytes(self) -> int:
-        return 2 * self.memory_bytes
+        return 4 * self.memory_bytes
 
 
 #: No run fills a spool of this size, so its archive must have no gap.

@@ -1,8 +1,10 @@
 """A node that starts from the file of `apus init`, and whose connections log in."""
 
 import contextlib
+import queue
 import signal
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 from servers import Exited, Server
@@ -11,6 +13,8 @@ from swarm.deployment import Deployment
 from swarm.draw import KB
 from wire import Wire
 
+REPLY_SECONDS = 20
+
 
 class Node(Server):
     def __init__(self, deployment: Deployment, group: int, number: int, folder: Path, settings: Settings) -> None:
@@ -18,6 +22,11 @@ class Node(Server):
         self._deployment = deployment
         self._options = deployment.node_options(self.host, self.folder)
         self._peak_bytes = 0
+        self._idle_connections: queue.SimpleQueue[Wire] = queue.SimpleQueue()
+
+    def start(self) -> None:
+        self._idle_connections = queue.SimpleQueue()
+        super().start()
 
     def connect(self, timeout_seconds: float) -> Wire:
         """Connects the administrator to the ordinary port, with all databases."""
@@ -48,6 +57,17 @@ class Node(Server):
         self._note_peak()
         peak, self._peak_bytes = self._peak_bytes, 0
         return peak
+
+    @contextlib.contextmanager
+    def _borrow_connection(self) -> Iterator[Wire]:
+        """Reuses connections, because a TLS handshake for each question would load the nodes more than the clients."""
+        idle = self._idle_connections
+        try:
+            wire = idle.get_nowait()
+        except queue.Empty:
+            wire = self.connect(REPLY_SECONDS)
+        yield wire
+        idle.put(wire)  # After an exception, the connection is dropped.
 
     def _note_peak(self) -> None:
         if not self._process or self._process.poll() is not None:

@@ -3,6 +3,7 @@
 import random
 import shutil
 import tempfile
+import threading
 import time
 from concurrent.futures import Executor, ThreadPoolExecutor, wait
 from dataclasses import dataclass, replace
@@ -56,7 +57,7 @@ def run(draw: Draw, network: Network) -> Result:
     # The kernel kills a node when the thread that has started it ends. So one thread runs all operations.
     with ThreadPoolExecutor(1) as operator:
         try:
-            site.fleet.form()
+            site.form()
             rounds = Rounds(site, network, ledger, operator)
             for each in draw.rounds:
                 begun.append(each)
@@ -68,7 +69,6 @@ def run(draw: Draw, network: Network) -> Result:
             site.fleet.save_views()
             site.fleet.shut_down()
             network.deliver_all()
-            (site.folder / "schedule.txt").write_text("\n".join(site.journal.lines) + "\n")
     return Result(replace(draw, rounds=tuple(begun)), findings, ledger.count(Outcome.ACKNOWLEDGED), site.folder)
 
 
@@ -93,12 +93,14 @@ class Rounds:
 
     def play(self, faults: Round) -> list[Finding]:
         site, effects = self._site, Effects()
-        site.journal.note(f"the round {faults} begins")
+        site.note(f"the round {faults} begins")
         retry(self._random_commands.refill)
         span = self._cause(faults, effects)
 
         is_full = faults.operation is Fault.FILL
-        may_have_evicted = is_full and Feature.EVICTION in site.draw
+        eviction_count = self._memory.take_eviction_count()
+        # An eviction while there is room is one finding. The keys that it has taken are no further ones.
+        may_have_evicted = Feature.EVICTION in site.draw and (is_full or eviction_count > 0)
         if may_have_evicted:
             self._ledger.allow_evictions(until=time.time())
         expected = Expectation(self._ledger, self._cache, self._ballast_digests, may_have_evicted, span)
@@ -106,7 +108,7 @@ class Rounds:
         findings = site.fleet.wait_until(lambda: Inspection(site, expected, chance).findings()) + effects.findings
 
         seen = [finding for client in self._clients for finding in client.take_findings()]
-        if count := self._memory.take_eviction_count():
+        if count := eviction_count + self._memory.take_eviction_count():
             seen.append(Finding(Check.ROOM, f"{count} keys were evicted"))
         findings += [finding for finding in dict.fromkeys(seen) if not (is_full and finding.check is Check.ROOM)]
         self._memory.allow_read(effects.read_bytes)
@@ -118,7 +120,7 @@ class Rounds:
     def _load(self) -> Digests:
         """Returns the digests of the ballast."""
         site = self._site
-        site.journal.note("load the data")
+        site.note("load the data")
         if Feature.SCRIPTS in site.draw:
             site.send([("FUNCTION", "LOAD", "REPLACE", forms.LIBRARY)])
         for index in documents.SCHEMAS if Feature.SEARCH in site.draw else ():
@@ -137,13 +139,13 @@ class Rounds:
         with running(self._clients):
             self._wait_for_writes()
             layout = topology.prepare(site, faults.operation)
-            site.journal.note(f"the cluster has {layout}")
+            site.note(f"the cluster has {layout}")
             shard = self._chance.choice(layout.shards)
             scene = Scene(site, self._network, self._ballast, layout, shard, self._new_chance(), effects)
             if faults.operation not in WITHOUT_CLIENTS:
                 self._overlap(faults, scene)
                 site.wait_for_health()
-                site.journal.note("the cluster is healthy")
+                site.note("the cluster is healthy")
                 self._wait_for_writes()
         end = time.time()
         if faults.operation in WITHOUT_CLIENTS:
@@ -151,19 +153,26 @@ class Rounds:
         return start, end
 
     def _overlap(self, faults: Round, scene: Scene) -> None:
-        """Begins the disruption shortly before the operation, or up to a second after it."""
-        lead_seconds = self._chance.choice([-0.05, -0.05, 0.002, 0.02, 0.2, 1])
-        other_scene = replace(scene, chance=self._new_chance())
+        """Begins the disruption shortly before the cue of the operation has ended, or up to a second later."""
+        delay_seconds = self._chance.choice([-0.05, -0.05, 0.002, 0.02, 0.2, 1])
+        other_scene, is_cued = replace(scene, chance=self._new_chance()), threading.Event()
+
+        def cue() -> None:
+            is_cued.set()
+            time.sleep(max(0, -delay_seconds))
 
         def operate() -> None:
-            time.sleep(max(0, -lead_seconds))
-            if faults.operation:
-                OPERATIONS[faults.operation](scene)
+            try:
+                if faults.operation:
+                    OPERATIONS[faults.operation](replace(scene, cue=cue))
+            finally:
+                is_cued.set()
 
         operation = self._operator.submit(operate)
         try:
+            is_cued.wait()
+            time.sleep(max(0, delay_seconds))
             if faults.disruption:
-                time.sleep(max(0, lead_seconds))
                 DISRUPTIONS[faults.disruption](other_scene)
         finally:
             wait([operation])

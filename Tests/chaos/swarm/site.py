@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from fleet import Fleet, FleetLayout
-from schedule import Journal
+from history import wall_clock
 from servers import Unsettled, Violation
 from settings import Settings
 from swarm.deployment import Deployment
@@ -17,7 +17,9 @@ from swarm.node import Node
 from wire import Closed, Error, Wire
 
 #: The limit of each wait. Only a failing run reaches it, so it is long enough for a very busy machine.
-PATIENCE_SECONDS = 60
+PATIENCE_SECONDS = 120
+#: With the default, a round with a failover would take half a minute.
+NODE_TIMEOUT_SECONDS = 3
 
 Words = Sequence[object]
 Result = TypeVar("Result")
@@ -27,7 +29,6 @@ class Site:
     def __init__(self, folder: Path, draw: Draw) -> None:
         self.folder = folder
         self.draw = draw
-        self.journal = Journal()
         self.deployment = Deployment(folder, draw)
         # The fleet needs only the shape of the cluster. Its nodes take their options from the deployment.
         shape = Settings(draw.seed, 2, 1, "off", quorum=1, rate=0, recovery_seconds=PATIENCE_SECONDS)
@@ -37,6 +38,16 @@ class Site:
     @property
     def running(self) -> list[Node]:
         return [node for node in self.nodes if node.is_running]
+
+    def note(self, text: str) -> None:
+        """Adds a line to the schedule, which also shows where a running test is."""
+        with (self.folder / "schedule.txt").open("a") as schedule:
+            print(wall_clock(time.monotonic()), text, file=schedule)
+
+    def form(self) -> None:
+        """Nodes meet with the default node timeout, within which a busy machine completes all TLS handshakes."""
+        self.fleet.form()
+        self.send([("CONFIG", "SET", "cluster-node-timeout", 1000 * NODE_TIMEOUT_SECONDS)])
 
     def wait_for_health(self) -> FleetLayout:
         return self.fleet.wait_until(self.fleet.healthy_layout)

@@ -64,7 +64,7 @@ class Inspection:
         findings: list[Finding] = []
         for check, feature, symptoms in checks:
             if feature is None or feature in self._site.draw:
-                self._site.journal.note(f"check: {check}")
+                self._site.note(f"check: {check}")
                 try:
                     findings += [Finding(check, symptom) for symptom in symptoms()]
                 except Violation as error:

@@ -7,13 +7,15 @@ import contextlib
 import signal
 import time
 from collections.abc import Callable
+from functools import partial
 
 from servers import Unsettled
-from swarm.deployment import NODE_TIMEOUT_SECONDS
 from swarm.draw import Fault
 from swarm.faults.scene import Scene
 from swarm.node import Node
-from swarm.site import PATIENCE_SECONDS
+from swarm.site import NODE_TIMEOUT_SECONDS, PATIENCE_SECONDS, retry
+
+SLOW_DISK_SECONDS = 5
 
 
 def kill(scene: Scene) -> None:
@@ -74,13 +76,13 @@ def store_outage(scene: Scene) -> None:
 
 def slow_disk(scene: Scene) -> None:
     def delay(milliseconds: int) -> None:
-        scene.note(f"each access to the tiers of {list(scene.shard.members)} takes {milliseconds} ms")
+        scene.note(f"each access to the tiers of {list(scene.shard.members)} is delayed by {milliseconds} ms")
         for node in scene.shard.members:
-            node.call("CONFIG", "SET", "debug-tier-delay", milliseconds)
+            retry(partial(node.call, "CONFIG", "SET", "debug-tier-delay", milliseconds))
 
-    scene.site.fleet.wait_until(lambda: delay(scene.chance.choice([20, 50])))
-    time.sleep(NODE_TIMEOUT_SECONDS)
-    scene.site.fleet.wait_until(lambda: delay(0))
+    delay(scene.chance.choice([50, 100]))
+    time.sleep(SLOW_DISK_SECONDS)
+    delay(0)
 
 
 def _victim(scene: Scene, action: str) -> Node:
@@ -92,7 +94,7 @@ def _victim(scene: Scene, action: str) -> Node:
 
 def _last(scene: Scene) -> None:
     """Waits for less than the node timeout, or for long enough that a failover begins."""
-    time.sleep(NODE_TIMEOUT_SECONDS * scene.chance.choice([0.05, 0.4, 1.6, 2]))
+    time.sleep(NODE_TIMEOUT_SECONDS * scene.chance.choice([0.03, 0.3, 1.5, 1.8]))
     scene.note("the disruption ends")
 
 

@@ -8,6 +8,7 @@ from functools import partial
 from cluster import require_synchronized
 from servers import Unsettled
 from swarm.checks.copies import back_up
+from swarm.checks.memory import excesses_of_used_memory
 from swarm.clients import ballast, documents
 from swarm.clients.random_commands import SCRATCH_DATABASE
 from swarm.deployment import HIDDEN_FLUSHDB
@@ -18,12 +19,14 @@ from swarm.findings import Check, Finding
 from swarm.site import Words, retry
 from wire import Error
 
+LARGE_VALUE_BYTES = 50 * KB
 FILLER_BYTES = 8 * KB
 FILLERS_PER_BATCH = 32
 
 
 def save(scene: Scene) -> None:
     """Each node of the shard writes a snapshot or rewrites its append-only file."""
+    scene.cue()
     for node in scene.shard.members:
         words = scene.chance.choice([("BGSAVE", "SCHEDULE"), ("BGREWRITEAOF",)])
         scene.note(f"{words[0]} on {node}")
@@ -32,17 +35,23 @@ def save(scene: Scene) -> None:
 
 
 def large_read(scene: Scene) -> None:
-    """One MGET reads all strings of the shard's ballast."""
-    numbers = [each for each in scene.ballast.numbers if ballast.is_string(each) and scene.owns(ballast.name_of(each))]
-    scene.effects.read_bytes = sum(len(ballast.value_of(number)) for number in numbers)
+    """Adds large strings to the shard, reads them with one MGET, and deletes them. With a tier, they exceed memory."""
+    site, tag = scene.site, scene.hash_tag()
+    scene.effects.read_bytes = int(1.5 * ballast.bytes_per_shard(site.draw))
+    count = scene.effects.read_bytes // LARGE_VALUE_BYTES
+    values = {f"{tag}large:{number}": scene.chance.randbytes(LARGE_VALUE_BYTES) for number in range(count)}
+    site.send([("SET", name, value) for name, value in values.items()])
     scene.note(f"read {scene.effects.read_bytes // MB} MB from the shard of {scene.shard.primary}")
-    [values] = scene.site.send([("MGET", *map(ballast.name_of, numbers))])
-    if any(value and value != ballast.value_of(number) for number, value in zip(numbers, values, strict=True)):
+    scene.cue()
+    [replies] = site.send([("MGET", *values)])
+    # The checks after the round report evicted keys.
+    if any(reply and reply != value for value, reply in zip(values.values(), replies, strict=True)):
         scene.effects.findings.append(Finding(Check.WRITES, "a large MGET has returned other bytes"))
+    site.send([("DEL", name) for name in values])
 
 
 def fill(scene: Scene) -> None:
-    """Writes hashes until the shard evicts or refuses. Then it removes a field from each, and deletes them."""
+    """Writes hashes until the shard evicts or refuses. Then it removes fields, and deletes the hashes."""
     site, draw = scene.site, scene.site.draw
     room_bytes = draw.sizes.memory_bytes - BASE_BYTES + (draw.sizes.tier_bytes if Feature.TIER in draw else 0)
     tag, names = scene.hash_tag(), list[str]()
@@ -65,6 +74,7 @@ def fill(scene: Scene) -> None:
         return False
 
     scene.note(f"fill the shard of {scene.shard.primary}")
+    scene.cue()
     while len(names) * FILLER_BYTES < 4 * room_bytes and retry(takes_more):
         pass
     held_bytes = len(names) * FILLER_BYTES + ballast.bytes_per_shard(draw)
@@ -72,7 +82,11 @@ def fill(scene: Scene) -> None:
     if held_bytes < room_bytes / 2:
         symptom = f"a shard is full with {held_bytes // MB} MB, and has room for {room_bytes // MB} MB"
         scene.effects.findings.append(Finding(Check.ROOM, symptom))
-    site.send([("HDEL", name, "draft") for name in names])
+    for start in range(0, len(names) // 2, 8 * FILLERS_PER_BATCH):
+        site.send([("HDEL", name, "draft") for name in names[start : start + 8 * FILLERS_PER_BATCH]])
+        if excess := next(excesses_of_used_memory(site, scene.shard.members), None):
+            scene.effects.findings.append(Finding(Check.MEMORY, f"after HDEL, {excess}"))
+            break
     site.send([("DEL", name) for name in names])
 
 
@@ -80,12 +94,14 @@ def flush(scene: Scene) -> None:
     name = HIDDEN_FLUSHDB if Feature.RENAMING in scene.site.draw else "FLUSHDB"
     scene.note(f"{name} of the database {SCRATCH_DATABASE}")
     mode = scene.chance.choice(["SYNC", "ASYNC"])
+    scene.cue()
     scene.site.send([("SELECT", SCRATCH_DATABASE), ("SET", "flushed", 1), (name, mode)])
 
 
 def reindex(scene: Scene) -> None:
     index = scene.chance.choice(list(documents.SCHEMAS))
     scene.note(f"drop the index {index}, and create it again")
+    scene.cue()
     scene.site.send([("FT._DROPINDEXIFX", index)])
     documents.create_index(scene.site, index)
 

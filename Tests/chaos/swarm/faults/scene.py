@@ -2,6 +2,7 @@
 
 import itertools
 import random
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from fleet import FleetLayout, Shard
@@ -33,9 +34,11 @@ class Scene:
     #: Each fault has its own, because they run in different threads.
     chance: random.Random
     effects: Effects
+    #: An operation calls it before the step that the disruption should meet. It starts the disruption's clock.
+    cue: Callable[[], None] = lambda: None
 
     def note(self, text: str) -> None:
-        self.site.journal.note(text)
+        self.site.note(text)
 
     def owns(self, name: str) -> bool:
         """Whether the shard has the key with this name, which has no hash tag."""

@@ -4,6 +4,7 @@ A disruption may make an operation fail, which is no finding. The cluster must b
 """
 
 import contextlib
+import time
 from collections.abc import Iterator, Sequence
 from functools import partial
 
@@ -69,22 +70,31 @@ def move_keys(scene: Scene) -> None:
 def replace_node(scene: Scene) -> None:
     _add(scene.site, 1)
     _drain(scene.site, [scene.chance.choice(scene.shard.members)])
+    _cue_amid_steps(scene)
 
 
 def add_shard(scene: Scene) -> None:
     _add(scene.site, SHARD_SIZE)
+    _cue_amid_steps(scene)
 
 
 def remove_shard(scene: Scene) -> None:
     _drain(scene.site, scene.shard.members)
+    _cue_amid_steps(scene)
+
+
+def _cue_amid_steps(scene: Scene) -> None:
+    """The autopilot begins within a second, and needs some seconds for all its steps."""
+    time.sleep(scene.chance.uniform(0, 4))
+    scene.cue()
 
 
 def _add(site: Site, count: int) -> None:
-    site.journal.note(f"start the new nodes {[site.fleet.start_empty() for _ in range(count)]}")
+    site.note(f"start the new nodes {[site.fleet.start_empty() for _ in range(count)]}")
 
 
 def _drain(site: Site, nodes: Sequence[Server]) -> None:
-    site.journal.note(f"drain {list(nodes)}")
+    site.note(f"drain {list(nodes)}")
     for node in nodes:
         retry(partial(site.fleet.drain, [node]))
 
@@ -118,6 +128,7 @@ def _close_slots(site: Site) -> None:
 
 @contextlib.contextmanager
 def _attempt(scene: Scene, description: str) -> Iterator[None]:
+    scene.cue()
     scene.note(description)
     try:
         yield
