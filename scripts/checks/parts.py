@@ -57,9 +57,13 @@ CHAOS_ISOLATION = step(
     "chaos-isolation", "chaos --skip-reservations --replicas 1 --seconds 240", "^chaos ", CHAOS_CLUSTER
 )
 CHAOS_AGES = step("chaos-ages", "chaos --skip-ages --replicas 1 --seconds 240", "^chaos ", CHAOS_CLUSTER)
-CHAOS_ARCHIVE = step("chaos-archive", "chaos --restores 200 --replicas 1 --seconds 40", "^chaos ", CHAOS_CLUSTER)
 CHAOS_COPIES = step("chaos-copies", "chaos --autopilot --seconds 75", "^chaos ", CHAOS_CLUSTER)
 CHAOS_REFUSALS = step("chaos-refusals", "chaos --refusals --seconds 20", "^chaos ", CHAOS_CLUSTER)
+# These two seeds together switch each feature on. The first has an archive, and the second a tier.
+SWARMS = [
+    step(f"swarm-{seed}", f"chaos --swarm --seed {seed} --faults {rounds}", "^chaos ", CHAOS_CLUSTER)
+    for seed, rounds in ((23, "move-slots+kill failover+partition"), (63, "replace-node+resync save+stop"))
+]
 CONFORMANCE = step("conformance", "conformance", "tests pass, ", PORTS, mode=Mode.ALONE)
 LIBRARIES = step("libraries", "libraries", "tests pass, ")
 INSTALL = step("install", "install_packages", PYTEST)
@@ -118,7 +122,7 @@ def jobs_of_part(name: str, arguments: list[str]) -> list[Job]:
     builds, tests = PARTS[name]
     tests = [*tests[:-1], with_arguments(tests[-1], *arguments)]
     if name == "chaos" and not arguments:
-        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_AGES, CHAOS_ARCHIVE, CHAOS_COPIES, CHAOS_REFUSALS]
+        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_AGES, CHAOS_COPIES, CHAOS_REFUSALS, *SWARMS]
     if name == "integration" and arguments in ([], ["--quick"]):
         tests = [with_arguments(job, *arguments) for job in (UNTIMED, TIMED)]
     if name == "fuzz" and any(word.startswith("--seed") for word in arguments):

@@ -74,7 +74,7 @@ LONG_RUNS = [
     planned(parts.UNTIMED, 1080, RELEASE, "--quick"),
     planned(parts.cold("tiered", parts.UNTIMED, "--quick", "-k", parts.COLD_SAMPLE), 60, RELEASE),
     planned(parts.CHAOS, 100, RELEASE),
-    planned(parts.CHAOS_ARCHIVE, 140, RELEASE),
+    *(planned(job, 70, RELEASE) for job in parts.SWARMS),
     planned(parts.CHAOS_COPIES, 120, RELEASE),
     planned(parts.CHAOS_REFUSALS, 40, RELEASE),
     planned(parts.CHAOS_CONTROL, 60, RELEASE),
