@@ -1,7 +1,8 @@
 """Counts instructions, allocations and reference counting per command with callgrind.
 
-The counts hardly depend on other processes. The cost of a command is the difference between two runs with different
-numbers of commands. Commands are sent in batches of 32 over one connection.
+The cost of a command is the difference between two runs with different numbers of commands. Commands are sent in
+batches of 32 over one connection. The counts of Apus depend neither on other processes nor on chance, because they
+leave out `TIMED_FUNCTIONS`, and its hash tables get a fixed seed.
 
     instructions.py [--collections] [--profile] [SERVER ...]
 
@@ -11,6 +12,7 @@ A server is a kind (apus, redis, valkey) or a command line.
 import argparse
 import collections
 import dataclasses
+import fnmatch
 import pathlib
 import re
 import shlex
@@ -19,6 +21,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "integration"))
 
@@ -34,6 +37,18 @@ DEADLINE = 60
 ALLOCATOR = re.compile(r"^(je_)?(malloc|calloc|realloc|mallocx|rallocx|aligned_alloc|posix_memalign)$")
 REFERENCES = re.compile(r"^swift_(bridgeObject)?(retain|release)(_n)?$|^swift_(begin|end)Access$")
 
+#: The functions of Apus whose work grows with the duration of a run, with the patterns of their symbols.
+TIMED_FUNCTIONS = {
+    "Worker.tick": "*ApusServer6WorkerC4tick*",
+    # It sets the time of a partition. If that is more than 2 ms old, it also reads the clock, with a retain and a
+    # release. So each wait for a CPU would add two references for each partition that the next commands use.
+    "Keyspace.move(to:)": "*ApusKeyspace0B0C4move*",
+}
+#: With a random seed, a key sometimes lies in a chained bucket, and each lookup of it takes up to 70 more instructions.
+APUS_OPTIONS = ["--hash-seed", "instructions", "--hz", "1", "--enable-debug-command", "local"]
+#: Callgrind toggles its counting at each timed function, so it would count one that another calls. Paused ticks call none.
+PAUSE_TICKS = ["DEBUG", "PAUSE-CRON", "1"]
+
 
 @dataclasses.dataclass(frozen=True)
 class Command:
@@ -44,6 +59,8 @@ class Command:
     lines: float
     #: Requests that prepare the keys of the command. Each has a reply of one line.
     setup: tuple = ()
+    #: The seconds for which the client rests after each batch.
+    pause: float = 0
 
 
 def key(number, kind="key"):
@@ -119,23 +136,31 @@ def is_possible():
     return bool(shutil.which("valgrind") and shutil.which("strip"))
 
 
-def measure(command_line, commands=COMMANDS, must_repeat=lambda name, counts: False):
-    """Returns the counts per command of a server, by the command's name.
-
-    A command is measured again, up to eight times in total, while `must_repeat(name, counts)` is true.
-    """
+def measure(command_line, commands=COMMANDS):
+    """Returns the counts per command of a server, by the command's name."""
+    program = pathlib.Path(shutil.which(command_line[0]))
     with tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
         # Valgrind cannot read all debug information of Swift.
-        stripped = folder / "server"
-        subprocess.run(["strip", "-g", "-o", stripped, shutil.which(command_line[0])], check=True)
+        stripped = folder / program.name
+        subprocess.run(["strip", "-g", "-o", stripped, program], check=True)
         line = [str(stripped), *command_line[1:]]
+        if is_apus(line):
+            check_timed_functions(stripped)
         base = run(line, folder, commands, None)
-        found = {}
-        for command in commands * 8:
-            if command.name not in found or must_repeat(command.name, found[command.name]):
-                found[command.name] = per_command(run(line, folder, commands, command), base)
-        return found
+        return {command.name: per_command(run(line, folder, commands, command), base) for command in commands}
+
+
+def is_apus(line):
+    return "apus" in pathlib.Path(line[0]).name
+
+
+def check_timed_functions(program):
+    """Callgrind ignores a pattern that matches nothing, so a renamed function would be counted again unnoticed."""
+    symbols = subprocess.run(["nm", "--just-symbols", program], capture_output=True, text=True, check=True).stdout.split()
+    for name, pattern in TIMED_FUNCTIONS.items():
+        if not fnmatch.filter(symbols, pattern):
+            raise RuntimeError(f"no symbol of the server matches {pattern}. If {name} has moved, change TIMED_FUNCTIONS")
 
 
 def per_command(counts, base):
@@ -157,8 +182,9 @@ def run(line, folder, commands, command):
     options += ["--slowlog-log-slower-than", "10000000"]  # On a busy machine, commands would be logged as slow.
     valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}"]
     valgrind += ["--dump-instr=yes", "--dump-line=no", "--compress-pos=no"]
-    # The periodic work in Apus's `Worker.tick` is not counted, because it grows with the duration of the run.
-    valgrind += ["--toggle-collect=*6WorkerC4tick*", "--collect-atstart=yes"]
+    if is_apus(line):
+        options += APUS_OPTIONS
+        valgrind += [*(f"--toggle-collect={pattern}" for pattern in TIMED_FUNCTIONS.values()), "--collect-atstart=yes"]
     log = folder / "server.log"
     with log.open("w") as output:
         process = subprocess.Popen(valgrind + line + options, stdout=output, stderr=subprocess.DEVNULL)
@@ -166,6 +192,8 @@ def run(line, folder, commands, command):
         # Waits for the end of loading, because retries of an earlier command would distort the counts.
         wait_for(lambda: "Ready to accept" in log.read_text(), seconds=DEADLINE, what="the server has loaded its data")
         with connect(port, process) as connection:
+            if is_apus(line):
+                exchange(connection, [PAUSE_TICKS], 1)
             for each in commands:
                 for request in each.setup:
                     exchange(connection, [request], 1)
@@ -196,6 +224,7 @@ def send(connection, command, batches):
     for batch in range(batches):
         requests = [command.words(batch * BATCH + index) for index in range(BATCH)]
         exchange(connection, requests, BATCH * command.lines)
+        time.sleep(command.pause)
 
 
 def exchange(connection, requests, lines):

@@ -4,6 +4,7 @@ The thresholds are a few percent above the measured values, and are lowered afte
 `Tests/bench/instructions.py --profile apus` shows where the instructions are spent.
 """
 
+import dataclasses
 import json
 import pathlib
 import sys
@@ -30,13 +31,7 @@ def tools():
 @pytest.fixture(scope="module")
 def measured():
     guarded = [command for command in instructions.COMMANDS + instructions.COLLECTIONS if command.name in THRESHOLDS]
-    # On a busy machine, about one run in twenty has a few thousand extra retains and releases. So a measurement above
-    # its threshold is repeated: a real regression shows in every run.
-    return instructions.measure(APUS, guarded, must_repeat=exceeds_limit)
-
-
-def exceeds_limit(name, counts):
-    return any(getattr(counts, subject) > limit for subject, limit in THRESHOLDS[name].items())
+    return instructions.measure(APUS, guarded)
 
 
 @pytest.mark.parametrize("command", THRESHOLDS)
@@ -61,3 +56,13 @@ def test_a_write_stays_cheap_while_keys_are_observed():
     observed = instructions.Command("SET", instructions.COMMANDS[0].words, 1, setup)
 
     assert instructions.measure(APUS, [observed])["SET"].instructions <= 1400
+
+
+def test_the_counts_do_not_depend_on_the_speed_of_the_machine():
+    quick = instructions.COMMANDS[0]
+    slow = dataclasses.replace(quick, name="slow", pause=0.003)
+
+    counts = instructions.measure(APUS, [quick, slow])
+
+    assert counts["slow"].instructions == pytest.approx(counts[quick.name].instructions, abs=3)
+    assert counts["slow"].references == pytest.approx(counts[quick.name].references, abs=0.02)
