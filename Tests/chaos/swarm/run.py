@@ -108,6 +108,9 @@ class Rounds:
         findings = site.fleet.wait_until(lambda: Inspection(site, expected, chance).findings()) + effects.findings
 
         seen = [finding for client in self._clients for finding in client.take_findings()]
+        if site.has_seen_oom:
+            seen.append(Finding(Check.ROOM, "a write was refused with OOM"))
+        site.has_seen_oom = False
         if count := eviction_count + self._memory.take_eviction_count():
             seen.append(Finding(Check.ROOM, f"{count} keys were evicted"))
         findings += [finding for finding in dict.fromkeys(seen) if not (is_full and finding.check is Check.ROOM)]

@@ -20,6 +20,8 @@ from wire import Closed, Error, Wire
 PATIENCE_SECONDS = 120
 #: With the default, a round with a failover would take half a minute.
 NODE_TIMEOUT_SECONDS = 3
+#: Short pipelines need little memory on the server.
+BATCH_SIZE = 32
 
 Words = Sequence[object]
 Result = TypeVar("Result")
@@ -34,6 +36,8 @@ class Site:
         shape = Settings(draw.seed, 2, 1, "off", quorum=1, rate=0, recovery_seconds=PATIENCE_SECONDS)
         self.fleet = Fleet(folder, shape, partial(Node, self.deployment))
         self.nodes = [node for node in self.fleet.nodes if isinstance(node, Node)]
+        #: Whether a small write has got an OOM error. The check of the round resets it.
+        self.has_seen_oom = False
 
     @property
     def running(self) -> list[Node]:
@@ -43,6 +47,11 @@ class Site:
         """Adds a line to the schedule, which also shows where a running test is."""
         with (self.folder / "schedule.txt").open("a") as schedule:
             print(wall_clock(time.monotonic()), text, file=schedule)
+
+    def note_oom(self, client: str) -> None:
+        if not self.has_seen_oom:
+            self.note(f"{client} gets the first OOM error")
+        self.has_seen_oom = True
 
     def form(self) -> None:
         """Nodes meet with the default node timeout, within which a busy machine completes all TLS handshakes."""
@@ -66,13 +75,22 @@ class Site:
         raise Unsettled("no gateway accepts a client")
 
     def send(self, commands: Sequence[Words]) -> list[Any]:
-        """Repeats the administrator's commands on a gateway until none fails. They must be safe to repeat."""
+        """Sends the administrator's commands to a gateway. A batch in which one fails is sent again."""
+        replies: list[Any] = []
 
-        def attempt() -> list[Any]:
-            with self.gateway() as wire:
-                return ask(wire, commands)
+        def attempt() -> None:
+            try:
+                with self.gateway() as wire:
+                    while batch := commands[len(replies) : len(replies) + BATCH_SIZE]:
+                        replies.extend(ask(wire, batch))
+            except Unsettled as reason:
+                self.note(f"try again, because {reason}")
+                if "OOM " in str(reason):
+                    self.note_oom("the administrator")
+                raise
 
-        return retry(attempt)
+        retry(attempt)
+        return replies
 
     def run_cluster_tool(self, *words: object, before_each_attempt: Callable[[], None] = lambda: None) -> None:
         """Runs `apus cluster` on the healthy cluster. It may fail only if roles have changed meanwhile."""
@@ -99,15 +117,15 @@ def talking_to(peer: object) -> Iterator[None]:
         raise Unsettled(f"{peer} does not answer: {error!r:.200}") from error
 
 
-def ask(wire: Wire, commands: Sequence[Words], batch_size: int = 32) -> list[Any]:
-    """Returns the replies, or raises Unsettled for an error. Short pipelines need little memory on the server."""
+def ask(wire: Wire, commands: Sequence[Words], batch_size: int = BATCH_SIZE) -> list[Any]:
+    """Returns the replies, or raises Unsettled for an error."""
     replies: list[Any] = []
     for start in range(0, len(commands), batch_size):
         batch = commands[start : start + batch_size]
         replies += wire.pipeline(batch)
         for words, reply in zip(batch, replies[start:], strict=True):
             if isinstance(reply, Error):
-                raise Unsettled(f"{list(words[:3])!s:.120} gets the reply {reply}")
+                raise Unsettled(f"{list(words[:2])!s:.120} gets the reply {reply}")
     return replies
 
 

@@ -8,7 +8,6 @@ from typing import Any
 from swarm.clients.client import Client
 from swarm.clients.forms import Form
 from swarm.draw import Draw, Feature
-from swarm.findings import Check
 from swarm.ledger import Key, Ledger, Outcome, Write
 from swarm.site import Site, Words, ask
 from wire import Error, Wire
@@ -96,4 +95,4 @@ class TokenWriter(Client):
             for (token, keys), reply in zip(writes, replies[-len(writes) :], strict=True):
                 self._ledger.add(Write(token, keys, outcome_of(reply), sent, time.time()))
         if any(isinstance(reply, Error) and "OOM " in reply for reply in replies):
-            self._report(Check.ROOM, "a write was refused with OOM")
+            self._site.note_oom(f"the client of {self._name}")
