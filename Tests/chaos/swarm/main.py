@@ -25,7 +25,7 @@ def report(result: Result, seconds: float) -> str:
     for finding in result.findings:
         print(f"    {finding}")
         if known := explanation(finding, result.draw.features, result.last_round):
-            print(f"      This fault is known. {known.summary}")
+            print(f"      This fault is known. {known.summary}\n      ./test chaos --swarm {known.arguments}")
     if kind == "FAILED":
         print(f"    Repeat it with: {result.draw.command}")
     return kind

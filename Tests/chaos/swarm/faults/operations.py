@@ -82,6 +82,7 @@ def fill(scene: Scene) -> None:
     if held_bytes < room_bytes / 2:
         symptom = f"a shard is full with {held_bytes // MB} MB, and has room for {room_bytes // MB} MB"
         scene.effects.findings.append(Finding(Check.ROOM, symptom))
+    scene.chance.shuffle(names)  # In their order, the removals would free whole segments of the tier.
     for start in range(0, len(names) // 2, 8 * FILLERS_PER_BATCH):
         site.send([("HDEL", name, "draft") for name in names[start : start + 8 * FILLERS_PER_BATCH]])
         if excess := next(excesses_of_used_memory(site, scene.shard.members), None):
