@@ -55,6 +55,7 @@ run_pytest() {
 lint() {
     swift format lint -s -p -r Package.swift Sources Tests
     "$python" scripts/check_folders.py
+    "$python" scripts/check_exits.py
     "$python" scripts/lint_scripts.py
     # A Node.js that is not Debian's finds Debian's modules only by NODE_PATH.
     NODE_PATH=/usr/share/nodejs eslint Sources/CPages/web
