@@ -64,6 +64,8 @@ SWARMS = [
     step(f"swarm-{seed}", f"chaos --swarm --seed {seed} --faults {rounds}", "^chaos ", CHAOS_CLUSTER)
     for seed, rounds in ((23, "move-slots+kill failover+partition"), (63, "replace-node+resync save+stop"))
 ]
+# If a pipeline sends all its writes at once, the swarm must find a wrong order. It ends as soon as it has.
+SWARM_CONTROL = step("swarm-control", "chaos --swarm --unordered --features none", "^chaos ", CHAOS_CLUSTER)
 CONFORMANCE = step("conformance", "conformance", "tests pass, ", PORTS, mode=Mode.ALONE)
 LIBRARIES = step("libraries", "libraries", "tests pass, ")
 INSTALL = step("install", "install_packages", PYTEST)
@@ -122,7 +124,7 @@ def jobs_of_part(name: str, arguments: list[str]) -> list[Job]:
     builds, tests = PARTS[name]
     tests = [*tests[:-1], with_arguments(tests[-1], *arguments)]
     if name == "chaos" and not arguments:
-        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_AGES, CHAOS_COPIES, CHAOS_REFUSALS, *SWARMS]
+        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_AGES, CHAOS_COPIES, CHAOS_REFUSALS, *SWARMS, SWARM_CONTROL]
     if name == "integration" and arguments in ([], ["--quick"]):
         tests = [with_arguments(job, *arguments) for job in (UNTIMED, TIMED)]
     if name == "fuzz" and any(word.startswith("--seed") for word in arguments):

@@ -75,6 +75,7 @@ LONG_RUNS = [
     planned(parts.cold("tiered", parts.UNTIMED, "--quick", "-k", parts.COLD_SAMPLE), 60, RELEASE),
     planned(parts.CHAOS, 100, RELEASE),
     *(planned(job, 70, RELEASE) for job in parts.SWARMS),
+    planned(parts.SWARM_CONTROL, 30, RELEASE),
     planned(parts.CHAOS_COPIES, 120, RELEASE),
     planned(parts.CHAOS_REFUSALS, 40, RELEASE),
     planned(parts.CHAOS_CONTROL, 60, RELEASE),

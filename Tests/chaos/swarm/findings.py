@@ -14,6 +14,8 @@ class Check(StrEnum):
     #: The moments of the archive within the round.
     PAST = "past"
     WRITES = "writes"
+    #: The order of the writes of a pipeline.
+    ORDER = "order"
     INDEX = "index"
     ROOM = "room"
     MEMORY = "memory"

@@ -5,6 +5,7 @@ import time
 from collections import Counter
 
 from network import Network
+from swarm.control import run_control
 from swarm.draw import Draw, names_of
 from swarm.findings import Finding
 from swarm.known import explanation
@@ -21,7 +22,8 @@ def new_findings(result: Result) -> list[Finding]:
 def report(result: Result, seconds: float) -> str:
     """Prints the result, and returns its kind."""
     kind = "FAILED" if new_findings(result) else "known" if result.findings else "passed"
-    print(f"  {kind}: {len(result.draw.rounds)} rounds, {result.write_count} writes acknowledged, {seconds:.0f} s")
+    counts = f"{result.write_count} writes acknowledged, {result.pipeline_run_count} runs of pipelines"
+    print(f"  {kind}: {len(result.draw.rounds)} rounds, {counts}, {seconds:.0f} s")
     for finding in result.findings:
         print(f"    {finding}")
         if known := explanation(finding, result.draw.features, result.last_round):
@@ -47,6 +49,8 @@ def report_smallest(failure: Result, network: Network) -> None:
 
 def main(arguments: argparse.Namespace) -> int:
     network, meetings, kinds = Network(), Meetings(), Counter[str]()
+    if arguments.unordered:
+        return run_control(next(draws(arguments)))
     for each in draws(arguments):
         print(f"{each.command}\n  {each.sizes}", flush=True)
         start = time.monotonic()

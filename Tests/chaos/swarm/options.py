@@ -29,6 +29,7 @@ def parse_arguments(words: Sequence[str]) -> argparse.Namespace:
     add("--without", dest="excluded", nargs="+", default=[], choices=NAMES, metavar="NAME", help="features and faults")
     add("--features", nargs="+", choices=[*map(str, Feature), "none"], metavar="NAME", help="exactly these, or none")
     add("--faults", nargs="+", default=[], type=Round.parse, metavar="ROUND", help="exactly these, such as save+kill")
+    add("--unordered", action="store_true", help="send all writes of a pipeline at once, and expect a wrong order")
     add("--no-shrink", action="store_true", help="do not search for the features that a failure needs")
     add("--keep-going", action="store_true", help="begin further runs after a failure")
     add("--keep-files", action="store_true", help="also keep the folders of runs that have not failed")

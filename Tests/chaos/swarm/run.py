@@ -7,8 +7,10 @@ import threading
 import time
 from concurrent.futures import Executor, ThreadPoolExecutor, wait
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
+from fleet import FleetLayout
 from network import Network
 from servers import Exited, Unsettled, Violation
 from swarm.checks import copies
@@ -18,6 +20,7 @@ from swarm.checks.memory import MemoryWatch
 from swarm.clients import ballast, documents, forms
 from swarm.clients.cache import Cache
 from swarm.clients.client import Client, running
+from swarm.clients.pipelines import PipelineReader, Pipelines, PipelineWriter
 from swarm.clients.random_commands import RandomCommands
 from swarm.clients.tokens import TokenWriter
 from swarm.draw import WITHOUT_CLIENTS, Draw, Fault, Feature, Round
@@ -27,10 +30,12 @@ from swarm.faults.operations import OPERATIONS
 from swarm.faults.scene import Effects, Scene
 from swarm.findings import Check, Finding
 from swarm.ledger import Ledger, Outcome
+from swarm.order import Excuses
 from swarm.site import Site, retry
 
 #: The clients get so many writes acknowledged before the faults of a round, and again after them.
 WRITES_AROUND_FAULTS = 60
+HANG_UP_SHARE = 0.15
 
 
 @dataclass(frozen=True)
@@ -40,6 +45,8 @@ class Result:
     #: Those of the last round.
     findings: list[Finding]
     write_count: int
+    #: The parts of pipelines that the gateways have sent as one transaction. A restarted node forgets its count.
+    pipeline_run_count: int
     folder: Path
 
     @property
@@ -54,6 +61,7 @@ def run(draw: Draw, network: Network) -> Result:
     """The caller decides whether the files of the result stay."""
     site = Site(Path(tempfile.mkdtemp(prefix=f"apus-swarm-{draw.seed}-")), draw)
     ledger, begun, findings = Ledger(), list[Round](), list[Finding]()
+    rounds: Rounds | None = None
     # The kernel kills a node when the thread that has started it ends. So one thread runs all operations.
     with ThreadPoolExecutor(1) as operator:
         try:
@@ -63,19 +71,23 @@ def run(draw: Draw, network: Network) -> Result:
                 begun.append(each)
                 if findings := rounds.play(each):
                     break
+            if not findings and not rounds.pipeline_run_count:
+                findings = [Finding(Check.ORDER, "no gateway has sent a part of a pipeline as a run")]
         except (Unsettled, Exited, Violation) as problem:
             findings = [Finding(Check.RECOVERY, str(problem))]
         finally:
             site.fleet.save_views()
             site.fleet.shut_down()
             network.deliver_all()
-    return Result(replace(draw, rounds=tuple(begun)), findings, ledger.count(Outcome.ACKNOWLEDGED), site.folder)
+    write_count, run_count = ledger.count(Outcome.ACKNOWLEDGED), rounds.pipeline_run_count if rounds else 0
+    return Result(replace(draw, rounds=tuple(begun)), findings, write_count, run_count, site.folder)
 
 
 class Rounds:
     """The clients and the expectations that last from one round to the next. Create it with an empty cluster."""
 
     def __init__(self, site: Site, network: Network, ledger: Ledger, operator: Executor) -> None:
+        self.pipeline_run_count = 0
         self._site = site
         self._network = network
         self._ledger = ledger
@@ -85,7 +97,11 @@ class Rounds:
         self._ballast = ballast.Ballast(site)
         self._random_commands = retry(lambda: RandomCommands(site))
         self._cache = Cache(site) if Feature.TRACKING in site.draw else None
+        self._pipelines = Pipelines(site)
+        self._pipeline_writer = PipelineWriter(site, "pipeline", self._pipelines, ledger)
+        self._last_writer = PipelineWriter(site, "last", self._pipelines, ledger)
         self._clients: list[Client] = [self._ballast, self._random_commands]
+        self._clients += [self._pipeline_writer, PipelineReader(site, self._pipelines)]
         self._clients += [TokenWriter(site, name, ledger) for name in ("first", "second")]
         self._clients += [self._cache] if self._cache else []
         self._clients += [documents.DocumentWriter(site)] if Feature.SEARCH in site.draw else []
@@ -95,17 +111,26 @@ class Rounds:
         site, effects = self._site, Effects()
         site.note(f"the round {faults} begins")
         retry(self._random_commands.refill)
+        self._pipelines.clear()
+        # An abandoned pipeline may still run after the clients have stopped, and some operations need data at rest.
+        self._pipeline_writer.hang_up_share = 0 if faults.operation in WITHOUT_CLIENTS else HANG_UP_SHARE
+        before = site.wait_for_health()
         span = self._cause(faults, effects)
+        self._note_other_failovers(before, effects)
 
         is_full = faults.operation is Fault.FILL
+        self._count_pipeline_runs()  # Taking the evictions resets all statistics.
         eviction_count = self._memory.take_eviction_count()
         # An eviction while there is room is one finding. The keys that it has taken are no further ones.
         may_have_evicted = Feature.EVICTION in site.draw and (is_full or eviction_count > 0)
         if may_have_evicted:
             self._ledger.allow_evictions(until=time.time())
+        failed_nodes, stale_tags = frozenset(effects.failed_nodes), frozenset(effects.stale_tags)
+        disorder = self._check_order(Excuses(may_have_evicted, is_full or site.has_seen_oom, failed_nodes, stale_tags))
         expected = Expectation(self._ledger, self._cache, self._ballast_digests, may_have_evicted, span)
         chance = self._new_chance()
         findings = site.fleet.wait_until(lambda: Inspection(site, expected, chance).findings()) + effects.findings
+        findings += disorder
 
         seen = [finding for client in self._clients for finding in client.take_findings()]
         if site.has_seen_oom:
@@ -119,6 +144,22 @@ class Rounds:
         if may_have_evicted and not findings:
             self._ballast.load(self._ballast.numbers)
         return findings
+
+    def _check_order(self, excuses: Excuses) -> list[Finding]:
+        self._site.note(f"check: {Check.ORDER}")
+        found = self._pipelines.judge(excuses)
+        return [Finding(Check.ORDER, f"{found[0].text} (the first of {len(found)})")] if found else []
+
+    def _count_pipeline_runs(self) -> None:
+        for node in self._site.running:
+            self.pipeline_run_count += int(retry(partial(node.fields, "INFO", "gateway"))["gateway_pipeline_runs"])
+
+    def _note_other_failovers(self, before: FleetLayout, effects: Effects) -> None:
+        """An operation, the autopilot or a busy machine may have replaced a primary that no disruption has hit."""
+        present = self._site.wait_for_health().primaries
+        replaced = [node for node in before.primaries if node not in present and node.name not in effects.failed_nodes]
+        effects.failed_nodes.update(node.name for node in replaced)
+        effects.stale_tags |= topology.tags_of(before, replaced)
 
     def _load(self) -> Digests:
         """Returns the digests of the ballast."""
@@ -144,8 +185,10 @@ class Rounds:
             layout = topology.prepare(site, faults.operation)
             site.note(f"the cluster has {layout}")
             shard = self._chance.choice(layout.shards)
-            scene = Scene(site, self._network, self._ballast, layout, shard, self._new_chance(), effects)
+            chance = self._new_chance()
+            scene = Scene(site, self._network, self._ballast, self._last_writer, layout, shard, chance, effects)
             if faults.operation not in WITHOUT_CLIENTS:
+                effects.stale_tags |= topology.stale_tags(scene, faults)
                 self._overlap(faults, scene)
                 site.wait_for_health()
                 site.note("the cluster is healthy")

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from swarm.findings import Check, Finding
+from swarm.node import Node
 from swarm.site import PATIENCE_SECONDS, Site
 from wire import Closed, Wire
 
@@ -23,6 +24,8 @@ class Client(abc.ABC):
         self._name = name
         self._chance = random.Random(f"{name} {site.draw.seed}")
         self._wire: Wire | None = None
+        #: The node of the present or the last connection.
+        self._node: Node | None = None
         self._findings: list[Finding] = []
 
     def run(self, stop: threading.Event) -> None:
@@ -54,7 +57,8 @@ class Client(abc.ABC):
         """Sends a few commands, and reads their replies."""
 
     def _connect(self) -> Wire:
-        return self._chance.choice(self._site.running).connect_to_gateway(PATIENCE_SECONDS)
+        self._node = self._chance.choice(self._site.running)
+        return self._node.connect_to_gateway(PATIENCE_SECONDS)
 
     def _report(self, check: Check, symptom: str) -> None:
         if all(finding.check is not check for finding in self._findings):

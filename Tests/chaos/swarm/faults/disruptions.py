@@ -20,7 +20,7 @@ SLOW_DISK_SECONDS = 5
 
 def kill(scene: Scene) -> None:
     node = _victim(scene, "kill")
-    node.kill()
+    scene.last_writer.send_and_kill(node, node.kill)
     _last(scene)
     node.start()
 
@@ -34,6 +34,7 @@ def restart(scene: Scene) -> None:
 def wipe(scene: Scene) -> None:
     """An empty node takes the address of a dead one."""
     node = _victim(scene, "kill, and delete the files of")
+    scene.last_writer.send_and_kill(node, node.kill)
     scene.site.fleet.replace_folder(node, None)
     _last(scene)
     node.start()
@@ -60,6 +61,7 @@ def partition(scene: Scene) -> None:
 def resync(scene: Scene) -> None:
     """Closes the links of the replicas. After a new replication id, they need a full copy."""
     primary = scene.shard.primary
+    scene.effects.failed_nodes.add(primary.name)
     new_history = [("DEBUG", "CHANGE-REPL-ID")] if scene.chance.random() < 0.7 else []
     scene.note(f"disconnect the replicas of {primary}{', with a new id' if new_history else ''}")
     with contextlib.suppress(Unsettled):
@@ -89,6 +91,7 @@ def _victim(scene: Scene, action: str) -> Node:
     node = scene.chance.choice([scene.shard.primary, scene.shard.primary, scene.chance.choice(scene.shard.replicas)])
     assert isinstance(node, Node)
     scene.note(f"{action} {node}")
+    scene.effects.failed_nodes.add(node.name)
     return node
 
 

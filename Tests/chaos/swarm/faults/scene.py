@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from fleet import FleetLayout, Shard
 from network import Network
 from swarm.clients.ballast import Ballast
+from swarm.clients.pipelines import PipelineWriter
 from swarm.findings import Finding
 from swarm.site import Site
 from workload import slot_of
@@ -19,6 +20,10 @@ class Effects:
 
     #: The bytes of the values that one command has read.
     read_bytes: int = 0
+    #: The names of the nodes that a disruption has hit, and of the primaries that were replaced.
+    failed_nodes: set[str] = field(default_factory=set)
+    #: The hash tags whose reads a hand-over may have made stale.
+    stale_tags: set[bytes] = field(default_factory=set)
     findings: list[Finding] = field(default_factory=list)
 
 
@@ -27,6 +32,8 @@ class Scene:
     site: Site
     network: Network
     ballast: Ballast
+    #: Sends a pipeline to each node that is about to be killed.
+    last_writer: PipelineWriter
     #: The layout before the faults.
     layout: FleetLayout
     #: Both faults of a round aim at this shard, so that they meet.

@@ -5,7 +5,7 @@ A disruption may make an operation fail, which is no finding. The cluster must b
 
 import contextlib
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from cluster import require_no_migration
@@ -13,13 +13,16 @@ from fleet import FleetLayout
 from servers import Server, Unsettled, Violation
 from settings import PORT, SHARD_COUNT
 from swarm.clients.tokens import keys_in
-from swarm.draw import Fault
+from swarm.draw import Fault, Round
 from swarm.faults.scene import Scene
 from swarm.site import PATIENCE_SECONDS, Site, ask, retry, talking_to
 from workload import slot_of
 
 SHARD_SIZE = 3
 DATABASE_COUNT = 16
+#: With these faults, the primary of the round's shard may pause for a planned failover.
+HAND_OVERS = frozenset({Fault.FAILOVER, Fault.REPLACE_NODE, Fault.REMOVE_SHARD, Fault.RESTART})
+ATOMIC_MOVES = frozenset({Fault.MOVE_SLOTS, Fault.ADD_SHARD, Fault.REMOVE_SHARD})
 
 
 def prepare(site: Site, operation: Fault | None) -> FleetLayout:
@@ -35,6 +38,18 @@ def prepare(site: Site, operation: Fault | None) -> FleetLayout:
         _add(site, SHARD_SIZE)
         layout = site.wait_for_health()
     return layout
+
+
+def tags_of(layout: FleetLayout, primaries: Collection[Server]) -> set[bytes]:
+    """Returns the names of their keys of the ledger, which are also the hash tags of the pipelines."""
+    return {key.name for key in keys_in(0) if layout.owner(slot_of(f"{{{key.name.decode()}}}")) in primaries}
+
+
+def stale_tags(scene: Scene, faults: Round) -> set[bytes]:
+    """A primary that pauses for a failover may answer with stale values, and so may the stopped target of a move."""
+    if faults.operation in ATOMIC_MOVES and faults.disruption is Fault.STOP:
+        return tags_of(scene.layout, scene.layout.primaries)
+    return tags_of(scene.layout, [scene.shard.primary]) if HAND_OVERS.intersection(faults.faults) else set()
 
 
 def failover(scene: Scene) -> None:
