@@ -157,7 +157,7 @@ package final class Archiver: Sendable {
 
     /// Must be called before the workers get the map, so that the log has a new slot before its first change.
     package func adopt(_ map: SlotMap, epoch: UInt64) {
-        let hasOlderGateway = map.gatewayObstacle == nil && map.members.contains { $0.lacks(.clusterView) }
+        let hasOlderGateway = map.gatewayObstacle == nil && map.members.contains { $0.lacks(.logicalClock) }
         // A primary that has restarted with older data waits to be replaced. These data were never those of its shard.
         let isCurrent = state.withLock { state in
             if map.health == .ok || !map.isPrimary { state.hasRejoined = true }

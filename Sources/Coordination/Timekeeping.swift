@@ -31,7 +31,7 @@ struct Timekeeping: ClusterService {
         writer.varint(UInt64(clamping: time))
         let message = ModuleMessage(module: Self.module, type: 0, payload: writer.bytes)
         let members = state.nodes.indices.filter {
-            state.nodes[$0].reported.capabilities?.contains(.clusterView) == true
+            state.nodes[$0].reported.featureLevel?.supports(.logicalClock) == true
         }
         let links = members.compactMap { state.core.answeredLink(to: $0) }
         told = Dictionary(

@@ -113,7 +113,7 @@ package final class Gateway {
     }
 
     /// Whether all members can answer `gather`, and track keys.
-    package var canGather: Bool { !topology.hasOlderMember && Self.refusal(under: topology.map) == nil }
+    package var canGather: Bool { topology.map.supports(.clusterView) && Self.refusal(under: topology.map) == nil }
 
     /// Whether commands about the server cover all members.
     package var showsCluster: Bool { settings.view == .cluster && canGather }

@@ -15,8 +15,6 @@ public final class Topology {
     public let shards: [Shard]
     /// Commands on data that name no key run at the owner of this slot. It is the own shard, if that has slots.
     public let homeSlot: Int
-    /// Whether a member lacks `Capabilities.clusterView`.
-    public let hasOlderMember: Bool
     private let primaries: Set<NodeID>
 
     public init(_ map: SlotMap) {
@@ -31,7 +29,6 @@ public final class Topology {
         }
         self.map = map
         self.shards = shards
-        hasOlderMember = map.members.contains { $0.lacks(.clusterView) }
         primaries = Set(shards.compactMap { map.member($0.primary)?.id })
         homeSlot = (shards.first { map.isMine($0.firstSlot) } ?? shards.first)?.firstSlot ?? 0
     }

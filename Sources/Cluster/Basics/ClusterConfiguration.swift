@@ -85,7 +85,10 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var seeds: [SeedNode] = []
     /// Whether only nodes with the `cluster-secret` or a trusted certificate can use the bus.
     public var isBusAuthenticated = false
-    public var capabilities: Capabilities = []
+    /// A simulated node can pose as an earlier version.
+    public var featureLevel = FeatureLevel.current
+    /// Whether the node can hold the 16 databases that a gateway has by default.
+    public var hasGatewayDatabases = true
     public var autopilot = AutopilotSettings()
     /// `cluster-voters all`.
     public var allNodesVote = false

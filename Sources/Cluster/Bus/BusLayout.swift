@@ -43,6 +43,7 @@ enum BusLayout {
         static let membershipFlags = 2242
         static let membershipSign = 2243
         static let membershipStatus = 2244
+        static let featureLevel = 2245
         static let otherPort = 2246
         static let busPort = 2248
         static let flags = 2250

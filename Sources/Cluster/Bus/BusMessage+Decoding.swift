@@ -66,7 +66,8 @@ extension BusHeader {
             addressee: packet.uint64(at: Header.addressee),
             flags: MembershipMark.Flags(rawValue: packet[Header.membershipFlags]),
             run: RunID(rawValue: packet.uint16(at: Header.run)),
-            status: MembershipMark.Status(rawValue: packet[Header.membershipStatus])
+            status: MembershipMark.Status(rawValue: packet[Header.membershipStatus]),
+            statedLevel: FeatureLevel(rawValue: packet[Header.featureLevel])
         )
     }
 }

@@ -52,6 +52,7 @@ extension BusHeader {
             packet.append(bigEndian: membership.cluster?.low ?? 0)
             packet.append(bigEndian: membership.addressee)
             packet += [membership.flags.rawValue, BusLayout.membershipSign, membership.status.rawValue]
+            packet.append(membership.statedLevel.rawValue)
         }
         packet.appendZeros(BusLayout.Header.otherPort - packet.count)
         packet.append(bigEndian: otherPort)

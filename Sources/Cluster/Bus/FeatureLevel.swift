@@ -1,26 +1,69 @@
-// The abilities that a node announces in each header. Other members rely on one only after that.
+// Tells which messages and records a member understands. A node uses one only after its receiver has announced that.
 
-/// The bits share a byte with `MembershipMark.Status`.
-public struct Capabilities: OptionSet, Sendable {
+/// A number in each header, which rises with each release that adds a `ClusterFeature`. A level includes all lower ones.
+public struct FeatureLevel: RawRepresentable, Comparable, Sendable {
     public let rawValue: UInt8
 
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// The node can hold the 16 databases that a gateway has by default.
-    public static let gatewayDatabases = Capabilities(rawValue: 0x10)
-    /// The node accepts gateway links whose bytes are signed with `cluster-secret`.
-    public static let signedLinks = Capabilities(rawValue: 0x20)
+    /// Redis, Valkey, and Apus before 1.1.
+    public static let basic = FeatureLevel(rawValue: 0)
+    public static let apus11 = FeatureLevel(rawValue: 1)
+    public static let apus12 = FeatureLevel(rawValue: 2)
+    public static let current = apus12
+
+    public static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
+
+    public func supports(_ feature: ClusterFeature) -> Bool { self >= feature.level }
+}
+
+/// An ability of a node on which other members rely.
+public enum ClusterFeature: Sendable {
+    /// The node keeps the records of transactions across shards, also as a replica.
+    case transactions
     /// The node runs the calls of scripts across shards, and knows their records.
-    public static let tentativeCalls = Capabilities(rawValue: 0x40)
+    case scriptsAcrossShards
+    /// The node accepts gateway links whose bytes are signed with `cluster-secret`.
+    case signedLinks
     /// The node accepts the third version of gateway links, on which a gateway shows and controls the whole cluster.
-    public static let clusterView = Capabilities(rawValue: 0x80)
+    case clusterView
+    /// The node takes the archive's time from the bus and from MIGRATE.
+    case logicalClock
+    /// The node has the dictionaries of search, and all options of FT.CREATE.
+    case fullSearch
+
+    var level: FeatureLevel {
+        switch self {
+        case .transactions: .apus11
+        case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
+        }
+    }
 }
 
 extension MembershipMark {
-    var capabilities: Capabilities { Capabilities(rawValue: status.rawValue & 0xF0) }
+    /// The level of the sender. Versions 1.1 and 1.2 leave its byte empty, and know only the bits of the status.
+    var featureLevel: FeatureLevel {
+        get {
+            let shown: FeatureLevel =
+                status.contains(.isApus12) ? .apus12 : status.contains(.isApus11) ? .apus11 : .basic
+            return max(shown, statedLevel)
+        }
+        set {
+            statedLevel = newValue
+            if newValue >= .apus11 { status.formUnion(.isApus11) }
+            if newValue >= .apus12 { status.formUnion(.isApus12) }
+        }
+    }
 }
 
 extension SlotMap.Member {
-    /// False also for a member that has announced nothing yet.
-    public func lacks(_ capability: Capabilities) -> Bool { capabilities?.contains(capability) == false }
+    /// False also for this node, and for a member that has announced nothing yet.
+    public func supports(_ feature: ClusterFeature) -> Bool { featureLevel?.supports(feature) == true }
+    /// False also for these.
+    public func lacks(_ feature: ClusterFeature) -> Bool { featureLevel?.supports(feature) == false }
+}
+
+extension SlotMap {
+    /// Whether no member is known to lack a feature. One that has been silent since the start gets no link anyway.
+    public func supports(_ feature: ClusterFeature) -> Bool { featureLevel.supports(feature) }
 }

@@ -30,8 +30,11 @@ struct MembershipMark: Equatable, Sendable {
         static let isNew = Status(rawValue: 0x02)
         /// The sender's files may be old, and it has not got the receiver's `Recollection`.
         static let asksForRecollection = Status(rawValue: 0x04)
-        /// The sender keeps the records of transactions across shards, also as a replica.
-        static let knowsTransactions = Status(rawValue: 0x08)
+        /// The sender can hold the 16 databases that a gateway has by default.
+        static let hasGatewayDatabases = Status(rawValue: 0x10)
+        // Versions 1.1 and 1.2 read the `FeatureLevel` from the next two, so later versions set them, too.
+        static let isApus11 = Status(rawValue: 0x08)
+        static let isApus12 = Status(rawValue: 0xE0)
     }
 
     var cluster: ClusterID?
@@ -41,6 +44,8 @@ struct MembershipMark: Equatable, Sendable {
     /// Nil for a version that has neither a run nor a status.
     var run: RunID?
     var status: Status = []
+    /// The byte behind `featureLevel`.
+    var statedLevel = FeatureLevel.basic
 }
 
 /// The slots of a cluster, as an extension of a MEET. The receiver compares them with those of its own cluster.

@@ -100,7 +100,8 @@ extension ClusterCore {
     private var membershipMark: MembershipMark? {
         guard !configuration.usesClassicMembership else { return nil }
         var mark = MembershipMark(cluster: identity.cluster, run: standing.run)
-        mark.status = [.knowsTransactions, MembershipMark.Status(rawValue: configuration.capabilities.rawValue)]
+        mark.featureLevel = configuration.featureLevel
+        if configuration.hasGatewayDatabases { mark.status.insert(.hasGatewayDatabases) }
         if isInStep { mark.status.insert(.isInStep) }
         if standing.isNew { mark.status.insert(.isNew) }
         if isFree { mark.flags.insert(.isFree) }

@@ -26,7 +26,9 @@ public final class SlotMap: Sendable {
         /// Nil for a primary.
         public let primary: NodeIndex?
         /// Nil for this node, and for one that has sent no packet since this one has started.
-        public let capabilities: Capabilities?
+        public let featureLevel: FeatureLevel?
+        /// Whether it is known to have fewer databases than a gateway has by default.
+        public let lacksGatewayDatabases: Bool
     }
 
     @usableFromInline let dispositions: [UInt8]
@@ -64,10 +66,10 @@ public final class SlotMap: Sendable {
     public let gatewayObstacle: String?
     /// The address of a member whose version has no transactions across shards.
     public let memberWithoutTransactions: String?
-    /// Whether `knowsTentativeCalls`, and the keys may be on several shards.
+    /// Whether all members support that, and the keys may be on several shards.
     public let sendsScriptsAcrossShards: Bool
-    /// Whether no member is known to lack `Capabilities.tentativeCalls`.
-    public let knowsTentativeCalls: Bool
+    /// The least level of this node and of the members that have announced one.
+    public let featureLevel: FeatureLevel
     private let cachedOwnership = Mutex<SlotOwnership?>(nil)
 
     init(_ state: ClusterState) {
@@ -97,7 +99,8 @@ public final class SlotMap: Sendable {
                 host: state.nodes[index].ip,
                 busPort: Int(state.nodes[index].busPort),
                 primary: state.nodes[index].replicaOf,
-                capabilities: state.nodes[index].reported.capabilities
+                featureLevel: state.nodes[index].reported.featureLevel,
+                lacksGatewayDatabases: state.nodes[index].reported.lacksGatewayDatabases
             )
         }
         let isServing = state.health == .ok && undecided.refused.isEmpty
@@ -106,7 +109,7 @@ public final class SlotMap: Sendable {
         gatewayObstacle = state.isForgotten ? "the cluster has forgotten this node" : state.foreignMemberObstacle
         memberWithoutTransactions = state.memberWithoutTransactions
         sendsScriptsAcrossShards = state.sendsScriptsAcrossShards
-        knowsTentativeCalls = state.knowsTentativeCalls
+        featureLevel = state.featureLevel
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
@@ -140,7 +143,7 @@ public final class SlotMap: Sendable {
         gatewayObstacle = map.gatewayObstacle
         memberWithoutTransactions = map.memberWithoutTransactions
         sendsScriptsAcrossShards = map.sendsScriptsAcrossShards
-        knowsTentativeCalls = map.knowsTentativeCalls
+        featureLevel = map.featureLevel
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -167,7 +170,7 @@ public final class SlotMap: Sendable {
         readable = SlotSet()
         memberWithoutTransactions = nil
         sendsScriptsAcrossShards = false
-        knowsTentativeCalls = false
+        featureLevel = .basic
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
         }
@@ -183,7 +186,7 @@ public final class SlotMap: Sendable {
 
     /// Whether this node is a serving primary in both maps, and has the same part in each of the slots.
     package func treats(_ slots: some Sequence<Int>, like other: SlotMap) -> Bool {
-        [self, other].allSatisfy { $0.isPrimary && $0.health == .ok && $0.knowsTentativeCalls }
+        [self, other].allSatisfy { $0.isPrimary && $0.health == .ok && $0.supports(.scriptsAcrossShards) }
             && slots.allSatisfy { slot in
                 servesHere(slot) == other.servesHere(slot) && isMine(slot) == other.isMine(slot)
                     && migrating[slot] == other.migrating[slot] && importing[slot] == other.importing[slot]

@@ -154,17 +154,21 @@ extension ClusterState {
         }
         adoptEpochs(header, from: index)
         voter.adoptHandOverFlags(header, from: index, &core)
-        let capabilities = header.membership?.capabilities ?? []
-        if core.nodes[index].reported.capabilities != capabilities {
-            core.nodes[index].reported.capabilities = capabilities
-            if !core.configuration.capabilities.isEmpty { core.schedule(.slotMap) }
-        }
-        let lacksTransactions = header.membership?.status.contains(.knowsTransactions) != true
-        if core.nodes[index].reported.lacksTransactions != lacksTransactions {
-            core.nodes[index].reported.lacksTransactions = lacksTransactions
-            core.schedule(.slotMap)
-        }
+        adoptAbilities(header.membership, of: index)
         if header.traits.contains(.paused), index == core.myself.replicaOf { failover.primaryPaused(header, &core) }
+    }
+
+    private mutating func adoptAbilities(_ mark: MembershipMark?, of index: NodeIndex) {
+        let (level, lacksDatabases) = (
+            mark?.featureLevel ?? .basic, mark?.status.contains(.hasGatewayDatabases) != true
+        )
+        guard
+            core.nodes[index].reported.featureLevel != level
+                || core.nodes[index].reported.lacksGatewayDatabases != lacksDatabases
+        else { return }
+        core.nodes[index].reported.featureLevel = level
+        core.nodes[index].reported.lacksGatewayDatabases = lacksDatabases
+        core.schedule(.slotMap)
     }
 
     /// Applies a PING, PONG or MEET, and answers a PING or MEET.

@@ -5,10 +5,10 @@ package struct SelfReport: Sendable {
     var handOverFlags: HandOverFlags?
     /// The config epoch in which the node has last announced `HandOverFlags.yields`.
     var yieldEpoch: UInt64?
-    /// Whether the node's last header has shown a version without transactions across shards.
-    var lacksTransactions = false
     /// Nil before its first packet.
-    package internal(set) var capabilities: Capabilities?
+    package internal(set) var featureLevel: FeatureLevel?
+    /// Whether the node's last header has shown fewer databases than a gateway has by default.
+    var lacksGatewayDatabases = false
     /// Whether the node has keys; nil if it has not told.
     var holdsKeys: Bool?
     /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.

@@ -51,18 +51,20 @@ extension ClusterState {
 
     /// The address of a member that would lose the records of transactions across shards.
     var memberWithoutTransactions: String? {
-        core.nodes.indices.first { core.nodes[$0].reported.lacksTransactions }.map(core.address)
+        core.nodes.indices.first { core.nodes[$0].reported.featureLevel?.supports(.transactions) == false }.map(
+            core.address
+        )
     }
 
     var sendsScriptsAcrossShards: Bool {
         let isOneShard =
             core.slots.migrating.isEmpty && core.nodes.indices.contains { core.nodes[$0].slots.count == slotCount }
-        return !isOneShard && knowsTentativeCalls
+        return !isOneShard && featureLevel.supports(.scriptsAcrossShards)
     }
 
-    /// A member that has been silent since the start gets no link, and so does not count.
-    var knowsTentativeCalls: Bool {
-        core.nodes.indices.allSatisfy { core.nodes[$0].reported.capabilities?.contains(.tentativeCalls) != false }
+    /// The least level of this node and of the members that have announced one.
+    var featureLevel: FeatureLevel {
+        core.nodes.indices.reduce(configuration.featureLevel) { min($0, core.nodes[$1].reported.featureLevel ?? $0) }
     }
 
     /// The number of slots with a known owner.

@@ -270,7 +270,7 @@ extension Executor {
             return isReplaying || session.usesGatewayDatabases ? counts.usable : counts.ordinary
         }
         // A member that has been silent since the start must not make SELECT fail, which some clients ignore.
-        let isLacking = slotMap?.members.contains { $0.capabilities?.contains(.gatewayDatabases) == false }
+        let isLacking = slotMap?.members.contains(where: \.lacksGatewayDatabases)
         return isLacking == true ? counts.ordinary : counts.gateway
     }
 

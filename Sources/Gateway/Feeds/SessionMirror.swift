@@ -47,7 +47,7 @@ final class SessionMirror {
             feeds[node] = nil
             retryTime = min(retryTime, gateway.now + Self.retryMilliseconds)
         }
-        guard isMonitor || gateway.topology.hasOlderMember else { return }
+        guard isMonitor || !gateway.topology.map.supports(.clusterView) else { return }
         if gateway.now >= retryTime { openMissingStreams(client) }
         if retryTime < .max { client.wake(at: retryTime) }
     }

@@ -94,7 +94,7 @@ final class TransactionJob: GatewayJob {
     private static func makeAcrossShards(_ transaction: Transaction, _ client: Forwarder) -> any GatewayJob {
         // Only tentative calls can follow a cursor. The others would wait for a thread in the middle of the transaction.
         let obstacle = transaction.queued.lazy.map(\.command).first { command in
-            command.routing == .cursor && !client.gateway.topology.map.knowsTentativeCalls
+            command.routing == .cursor && !client.gateway.topology.map.supports(.scriptsAcrossShards)
                 || command.traits.contains(.migratesKeys)
                 || command.needsAllShards && command.flags.isDisjoint(with: [.write, .readonly])
         }

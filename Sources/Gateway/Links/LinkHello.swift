@@ -3,7 +3,7 @@
 //
 //     "GATEWAY1"   id of the entry node (40 digits)   id of the owner (40 digits)
 //
-// After "GATEWAY2", which needs `Capabilities.signedLinks`, both ends go on signing their bytes.
+// After "GATEWAY2", which needs `ClusterFeature.signedLinks`, both ends go on signing their bytes.
 
 package import ApusCluster
 

@@ -91,7 +91,7 @@ final class CrossShardJob: GatewayJob {
         if let queuedCount { reply.array(queuedCount) }
         // With an older member, a script runs on one shard, with copies of its declared keys.
         if case .scripts(let scripts) = coordinator, scripts.isBetweenAttempts,
-            !gateway.topology.map.knowsTentativeCalls
+            !gateway.topology.map.supports(.scriptsAcrossShards)
         {
             coordinator = .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
         }

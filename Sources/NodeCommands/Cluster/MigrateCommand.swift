@@ -77,7 +77,7 @@ enum MigrateCommand {
         )
         if call.node.storage.logicalClock.isUsed, let map = call.executor.slotMap,
             let slot = keyCopies.first?.key.withBytes(hashSlot),
-            map.migrationTarget(of: slot).flatMap(map.member)?.capabilities?.contains(.clusterView) == true
+            map.migrationTarget(of: slot).flatMap(map.member)?.supports(.logicalClock) == true
         {
             transfer.clock = call.node.storage.logicalClock
         }

@@ -130,8 +130,7 @@ enum DefinitionCommands {
 
     /// Lets a client's change fail if a member lacks one of its options, or if it lets the user delete foreign keys.
     private static func checkingOptions(of change: @escaping Change, _ call: Call) -> Change {
-        // The newer options came with the same version as this capability.
-        let hasOldMember = call.executor.slotMap?.knowsTentativeCalls == false
+        let hasOldMember = call.executor.slotMap?.supports(.fullSearch) == false
         let mayWrite = call.executor.keyFilter(writing: true)
         // Nodes and tools copy definitions as they are.
         let isCopy = call.command.name != "ft.create"

@@ -96,9 +96,8 @@ enum DictionaryCommands {
     /// False if the other shards cannot be asked. The command then concerns only this one.
     private static func needsAllShards(_ call: Call) -> Bool {
         let executor = call.executor
-        // Members without this capability have no dictionaries either.
         return !executor.isReplaying && !executor.isInTransaction && !executor.isInScript
-            && executor.slotMap?.knowsTentativeCalls == true && executor.session?.router?.servesAnotherNode != true
+            && executor.slotMap?.supports(.fullSearch) == true && executor.session?.router?.servesAnotherNode != true
             && (try? ScatterGather.isNeeded(forSearch: call)) == true
     }
 

@@ -201,8 +201,8 @@ final class SlotExportConversation {
 
     /// Sends data such as the dictionaries of search to a new shard, or to the heir of a shard that ends.
     private func sendFeatureData() {
-        // Members without this capability lack the commands, too.
-        guard export.targetKind == .apus, let map = migrations.core.conditions.current.slotMap, map.knowsTentativeCalls,
+        guard export.targetKind == .apus, let map = migrations.core.conditions.current.slotMap,
+            map.supports(.fullSearch),
             let target = map.members.first(where: { $0.id == migration.target })?.index
         else { return }
         let owners = Set(SlotSet(0..<slotCount).subtracting(migration.slots).compactMap(map.owner))

@@ -25,7 +25,7 @@ final class GatewayGreeting: LinkGreeting {
         secrets = worker.node.busSecrets.withLock { $0 }
         session = secrets.offered.isEmpty ? nil : SecretSession(.opener, secrets: secrets.offered)
         wantsSignatures = session != nil && !link.transport.isEncrypted
-        hello = LinkHello(entry: own, owner: member.id, isSigned: wantsSignatures && member.signsLinks)
+        hello = LinkHello(entry: own, owner: member.id, isSigned: wantsSignatures && member.supports(.signedLinks))
     }
 
     var firstBytes: [UInt8] { session?.greeting ?? hello.encoded }
@@ -35,7 +35,7 @@ final class GatewayGreeting: LinkGreeting {
     var isOutdated: Bool {
         guard worker.node.busSecrets.withLock({ $0 }) == secrets, isOwnerTrusted else { return true }
         guard wantsSignatures, !hello.isSigned else { return false }
-        return worker.executor.slotMap?.members.contains { $0.id == hello.owner && $0.signsLinks } == true
+        return worker.executor.slotMap?.members.contains { $0.id == hello.owner && $0.supports(.signedLinks) } == true
     }
 
     func answer(to bytes: [UInt8]) -> [UInt8]? {
@@ -46,8 +46,4 @@ final class GatewayGreeting: LinkGreeting {
     func connectionForFrames() -> (any LinkConnection)? {
         hello.isSigned ? session.map { SignedConnection(link, $0, worker.node.log) } : nil
     }
-}
-
-extension SlotMap.Member {
-    fileprivate var signsLinks: Bool { capabilities?.contains(.signedLinks) == true }
 }

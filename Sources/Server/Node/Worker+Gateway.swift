@@ -109,7 +109,7 @@ extension Worker: GatewayHost {
             throw SystemError("its address is unknown", code: 0)
         }
         // Only its packets tell whether the link can be signed.
-        guard member.capabilities != nil else { throw SystemError("it has not answered on the bus yet", code: 0) }
+        guard member.featureLevel != nil else { throw SystemError("it has not answered on the bus yet", code: 0) }
         let address = SocketAddress(host: member.host, port: member.busPort)
         let link = try Link(to: address, node.encryption.clusterConnector(configuration))
         guard poller.watch(link.transport.file, token: token) else { throw SystemError("epoll_ctl") }

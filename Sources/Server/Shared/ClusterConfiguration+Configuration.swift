@@ -26,8 +26,7 @@ extension ClusterConfiguration {
         announcement.availabilityZone = configuration.availabilityZone
         seeds = configuration.clusterSeeds
         isBusAuthenticated = configuration.isBusAuthenticated
-        capabilities = [.signedLinks, .tentativeCalls, .clusterView]
-        if configuration.databaseCounts.usable >= DatabaseCounts.ofGateway { capabilities.insert(.gatewayDatabases) }
+        hasGatewayDatabases = configuration.databaseCounts.usable >= DatabaseCounts.ofGateway
         (autopilot.isOn, autopilot.nodeCount) = (configuration.autopilot.isOn, configuration.autopilot.nodeCount)
         autopilot.replicaCount = configuration.autopilot.replicaCount
         autopilot.replacementDelay = .seconds(configuration.autopilot.replacementSeconds)

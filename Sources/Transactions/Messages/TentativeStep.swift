@@ -1,4 +1,5 @@
-// The steps of a script across shards (docs/internals/scripts.md). They need `Capabilities.tentativeCalls`.
+// The steps of a script across shards (docs/internals/scripts.md).
+// They need `ClusterFeature.scriptsAcrossShards`.
 
 internal import ApusCluster
 internal import ApusCommands

@@ -139,7 +139,9 @@ final class StepChannel {
     }
 
     func requireLink(to node: NodeID) throws(AttemptFailure) {
-        guard topology.map.knowsTentativeCalls else { throw .unavailable(reason: "a member has an older version") }
+        guard topology.map.supports(.scriptsAcrossShards) else {
+            throw .unavailable(reason: "a member has an older version")
+        }
         guard let obstacle = transport.obstacle(to: node) else { return }
         throw obstacle.isFinal ? .final(.unreachable(reason: obstacle.reason)) : .unavailable(reason: obstacle.reason)
     }
