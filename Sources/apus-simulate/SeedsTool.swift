@@ -83,7 +83,8 @@ struct SeedsTool: AsyncParsableCommand {
             var piloted = AutopilotRun(seed: seed, size: isSmall ? .small : .full)
             if isOnlyAutopilot { return Outcome(seed, piloted.run(), of: [piloted.cluster]) }
             var members = MembershipRun(seed: seed, usesClassicMembership: isClassic)
-            let transactions: DataRun.Transactions = seed % 8 == 0 ? .archived : seed % 2 == 0 ? .isolated : .none
+            let kinds: [DataRun.Transactions] = [.archived, .isolated, .besideApus11, .isolated]
+            let transactions = seed % 2 == 0 ? kinds[Int(seed / 2 % 4)] : .none
             if isSmall {
                 var data = DataRun(
                     seed: seed,

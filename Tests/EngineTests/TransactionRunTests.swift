@@ -19,6 +19,20 @@ import Testing
         #expect(run.transactionCount > 0)
     }
 
+    @Test(arguments: [DataRun.Transactions.isolated, .besideApus11])
+    func `include scripts of each form`(kind: DataRun.Transactions) {
+        var forms: Set<RequestForm> = []
+        for seed in 2..<6 as Range<UInt64> {
+            var run = DataRun(seed: seed, size: .small, episode: Episode(.migration), transactions: kind)
+
+            let failure = run.run()
+
+            #expect(failure == nil, "\(failure?.description ?? "")")
+            forms.formUnion(run.transactionCounts.keys)
+        }
+        #expect(Set(RequestForm.allCases).subtracting(forms) == (kind == .isolated ? [] : [.undeclaredScript]))
+    }
+
     @Test(arguments: 0..<8 as Range<UInt64>) func `are whole in each cut of the archive`(seed: UInt64) {
         var run = DataRun(
             seed: seed,

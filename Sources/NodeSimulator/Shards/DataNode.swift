@@ -59,7 +59,7 @@ final class DataNode {
         }
     }
 
-    private static let table = TestNode.table(adding: SessionCommands.all)
+    private static let table = TestNode.table(adding: SessionCommands.all + ScriptCommands.all)
 
     let engine = TestNode(table, workers: 1, cluster: true, seed: 1)
     private let recorder = Recorder()
@@ -222,7 +222,10 @@ final class DataNode {
     func adopt(_ effect: ClusterEffect, of state: ClusterState) {
         let conditions = engine.core.conditions
         switch effect {
-        case .publishSlotMap: conditions.change { [map = state.slotMap] in $0.slotMap = map }
+        case .publishSlotMap:
+            let map = state.slotMap
+            if let previous = conditions.current.slotMap { transactions.carryLocks(from: previous, to: map) }
+            conditions.change { $0.slotMap = map }
         case .renewLease(let end): conditions.leaseEnd = end?.milliseconds ?? .max
         case .becomeReplica: conditions.change { ($0.isReplica, $0.isReadOnly) = (true, true) }
         case .startPromotion: conditions.change { ($0.isReplica, $0.isReadOnly) = (false, false) }

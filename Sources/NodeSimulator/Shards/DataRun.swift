@@ -21,6 +21,8 @@ public struct DataRun {
         case none, isolated
         /// No command waits for reserved keys. The checks must notice that.
         case withoutLocks
+        /// One node poses as Apus 1.1, so that scripts run on copies of their keys.
+        case besideApus11
         /// They must also be whole in each cut of the logs, which needs the clock in the messages.
         case archived, archivedWithoutClock
     }
@@ -57,7 +59,10 @@ public struct DataRun {
         )
         let nodeTimeout = Duration.seconds(Int.random(in: 1...3, using: &random))
         let nodeCount = primaryCount + 2 * replicaCount
-        var simulation = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) { _, configuration in
+        var simulation = Simulation(seed: seed, nodeCount: nodeCount, nodeTimeout: nodeTimeout) {
+            number,
+            configuration in
+            if transactions == .besideApus11, number == 2 { configuration.featureLevel = .apus11 }
             configuration.replicaWriteQuorum = quorum
             configuration.allowsReplicaMigration = false
             configuration.manualFailoverTimeout = .seconds(2)
@@ -73,14 +78,15 @@ public struct DataRun {
             data.archive = SimulatedArchive(carriesClock: transactions == .archived)
         }
         if transactions != .none {
-            data.transactions = SimulatedTransactions(in: data, skipsLocks: transactions == .withoutLocks)
+            data.transactions = SimulatedTransactions(in: data, kind: transactions)
         }
     }
 
     public var cluster: Simulation { data.simulation }
 
     /// The transactions whose clients have got their replies.
-    public var transactionCount: Int { data.transactions?.doneCount ?? 0 }
+    public var transactionCount: Int { transactionCounts.values.reduce(0, +) }
+    public var transactionCounts: [RequestForm: Int] { data.transactions?.doneCounts ?? [:] }
 
     /// Returns the first failure; nil if there was none.
     public mutating func run() -> FaultRun.Failure? {

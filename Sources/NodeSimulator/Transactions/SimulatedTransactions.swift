@@ -1,6 +1,6 @@
 // Clients that append one number to the lists of several shards at once, or read several lists at once.
 //
-// They use the server's own gateway. The numbers are negative, unlike those of single writes.
+// They use the server's own gateway, with MULTI and with scripts. The numbers are negative, unlike those of single writes.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -13,6 +13,7 @@ final class SimulatedTransactions {
     private struct Client {
         let connection: SimulatedClient
         let entry: Int
+        let form: RequestForm
         let keys: [ListKey]
         /// Nil for a read.
         let number: Int?
@@ -32,16 +33,20 @@ final class SimulatedTransactions {
     /// Whether clients begin new transactions.
     var isBusy = false
     /// The transactions whose clients have got their replies.
-    private(set) var doneCount = 0
+    private(set) var doneCounts: [RequestForm: Int] = [:]
     private var clients: [Client] = []
     private var appends: [Int: Append] = [:]
     private var findings: [String] = []
     private let gateways: DataGateways
     private let skipsLocks: Bool
+    private let forms: [RequestForm]
 
-    init(in cluster: DataCluster, skipsLocks: Bool) {
+    init(in cluster: DataCluster, kind: DataRun.Transactions) {
         gateways = DataGateways(cluster)
-        self.skipsLocks = skipsLocks
+        skipsLocks = kind == .withoutLocks
+        // Drafts rely on locks, so the run without them has no scripts.
+        let scripts = skipsLocks ? [] : RequestForm.allCases.filter { $0.declaresKeys || kind != .besideApus11 }
+        forms = [.multi] + scripts
     }
 
     /// Whether no client waits, and no node has a record.
@@ -79,27 +84,25 @@ final class SimulatedTransactions {
             cluster.keys.shuffled(using: &cluster.random).prefix(.random(in: 2...3, using: &cluster.random))
         )
         let number = Int.random(in: 0..<3, using: &cluster.random) == 0 ? nil : -1 - appends.count
-        var lines = keys.map { "LRANGE \($0.name) 0 -1" }
+        var commands = keys.map { ListCommand.read($0.name) }
         if let number {
             appends[number] = Append(keys: keys)
             // The second list gets its element directly, by a move between shards, or by a copy.
-            let (source, other) = ("{\(keys[0].name)}source", "{\(keys[1].name)}other")
-            let ways = [
-                ["RPUSH \(keys[1].name) \(number)"],
-                ["RPUSH \(source) \(number)", "LMOVE \(source) \(keys[1].name) LEFT RIGHT"],
-                [
-                    "RPUSH \(source) \(number)", "RENAME \(source) \(other)",
-                    "LMOVE \(other) \(keys[1].name) LEFT RIGHT",
-                ],
+            let (source, other, target) = ("{\(keys[0].name)}source", "{\(keys[1].name)}other", keys[1].name)
+            let ways: [[ListCommand]] = [
+                [.push(number, to: target)],
+                [.push(number, to: source), .move(source, to: target)],
+                [.push(number, to: source), .rename(source, to: other), .move(other, to: target)],
             ]
-            lines = keys.map { "RPUSH \($0.name) \(number)" }
-            lines.replaceSubrange(1...1, with: ways.randomElement(using: &cluster.random) ?? [])
+            commands = keys.map { .push(number, to: $0.name) }
+            commands.replaceSubrange(1...1, with: ways.randomElement(using: &cluster.random) ?? [])
         }
-        connection.send(["MULTI"] + lines + ["EXEC"])
-        clients.append(Client(connection: connection, entry: entry, keys: keys, number: number))
+        let form = forms.randomElement(using: &cluster.random) ?? .multi
+        connection.send(form.lines(for: commands))
+        clients.append(Client(connection: connection, entry: entry, form: form, keys: keys, number: number))
     }
 
-    /// Reads the reply of EXEC as docs/gateway.md tells a client to.
+    /// Reads the last reply as docs/gateway.md tells a client to.
     private func note(_ replies: Bytes, of client: Client, at now: Moment) {
         var scanner = ReplyScanner()
         var reply = replies
@@ -107,7 +110,7 @@ final class SimulatedTransactions {
         var isCommitted: Bool?
         if !reply.isError {
             isCommitted = true
-            doneCount = doneCount + 1
+            doneCounts[client.form, default: 0] += 1
             let lists = (client.number == nil ? reply.elements : []).map {
                 $0.elements.compactMap { Int($0.string.text) }
             }
@@ -119,7 +122,7 @@ final class SimulatedTransactions {
         } else if Self.timeouts.contains(where: reply.begins) {
             isCommitted = false
         } else if !reply.begins(with: "-ERR The outcome of the write is unknown") {
-            findings.append("\(now): a transaction has ended with \(reply.headLine.text)")
+            findings.append("\(now): a transaction (\(client.form)) has ended with \(reply.headLine.text)")
         }
         if let number = client.number { appends[number]?.isCommitted = isCommitted }
     }
