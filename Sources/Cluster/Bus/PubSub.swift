@@ -12,7 +12,7 @@ enum PubSub {
             return core.log(.warning, "A published message is too large for \(limit). Other nodes do not get it")
         }
         let body: BusBody = sharded ? .publishShard(publication) : .publish(publication)
-        // The packet is encoded at most once with the light (short) header, and once with the full header.
+        // The packet is encoded at most once with the light (short) header, and once with a full header for all.
         var light: [UInt8]?
         var full: [UInt8]?
         for index in core.nodes.indices where index != .myself && !core.nodes[index].isInHandshake {
@@ -21,6 +21,11 @@ enum PubSub {
                 let packet = light ?? BusMessage.light(body).encoded()
                 light = packet
                 core.send(packet, of: body.type, on: link)
+            } else if core.nodes[index].hasIdentity {
+                // The receiver may still have another cluster id. It then accepts only packets that name it.
+                var header = core.header()
+                header.membership?.addressee = core.nodes[index].id.prefix
+                core.send(BusMessage.full(header, body).encoded(), of: body.type, on: link)
             } else {
                 let packet = full ?? BusMessage.full(core.header(), body).encoded()
                 full = packet

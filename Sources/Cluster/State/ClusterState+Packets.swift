@@ -92,7 +92,7 @@ extension ClusterState {
             if body.heartbeat == nil, core.nodes[sender].hasMajorityRules, adoptRole(of: sender, from: header) {
                 adoptSlots(of: sender, from: header)
             }
-        } else if core.nodes.index(of: header.sender).map({ core.nodes[$0].isInHandshake }) ?? true {
+        } else {
             core.links[id].stranger = header.sender
         }
         switch body {

@@ -18,7 +18,8 @@ public struct ClusterLink: Sendable {
     public let createdAt: Instant
     /// The node at the other end. For an inbound link, it is unknown until a packet identifies the sender.
     public internal(set) var node: NodeIndex?
-    /// The sender of the last packet that came from an unknown node. Gossip may make it a member before its next packet.
+    /// The sender of the last packet that did not count as a member's. Its next packet may count, because this node
+    /// learns of it meanwhile, or because it learns the id of the cluster.
     var stranger: NodeID?
     public internal(set) var isConnected: Bool
     /// The address at the other end.

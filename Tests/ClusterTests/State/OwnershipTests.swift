@@ -347,6 +347,21 @@ import Testing
         #expect(subject.state.core.links.contains(early) && subject.state.core.links[early].node == nil)
     }
 
+    @Test func `can publish a long message after a first packet without the id of the cluster`() throws {
+        var (subject, peer) = (Subject(), Peer("b"))
+        _ = try subject.join(peer)
+        let link = subject.accept()
+        peer.header.membership = MembershipMark()
+        subject.receive(.ping(Heartbeat()), from: peer, on: link)
+        try #require(subject.state.core.links[link].node == nil)
+        let publication = Publication(channel: Array("news".utf8), message: Array(repeating: 1, count: 1 << 20))
+
+        peer.header.membership?.addressee = subject.state.myself.id.prefix
+        subject.receive(.publish(publication), from: peer, on: link)
+
+        #expect(subject.effects.contains(.deliver(publication, sharded: false)))
+    }
+
     @Test func `cannot send longer packets during a handshake either`() throws {
         var subject = Subject()
         try subject.state.meet(ip: "10.0.0.2", port: "7000", busPort: nil, at: subject.now)
