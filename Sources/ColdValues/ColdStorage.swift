@@ -23,9 +23,14 @@ package final class ColdStorage: ColdStore {
     private static let unknownRatio = 8.0
 
     /// The owner of a simulated disk calls `fetchNext`, `work` and `tick` instead of `start`.
-    package init(disk: (any TierDisk)?, warn: @escaping @Sendable (String) -> Void, runInBackground: @escaping Runner) {
+    package init(
+        disk: (any TierDisk)?,
+        warn: @escaping @Sendable (String) -> Void,
+        endNode: @escaping @Sendable (_ failure: String) -> Void,
+        runInBackground: @escaping Runner
+    ) {
         packer = Packer(runInBackground: runInBackground)
-        tier = disk.map { Tier(Drive($0, warn: warn)) }
+        tier = disk.map { Tier(Drive($0, warn: warn, endNode: endNode)) }
         file = disk as? TierFile
     }
 
@@ -37,7 +42,15 @@ package final class ColdStorage: ColdStore {
             throw StartFailure("The tier-dir cannot be used: \(error)")
         }
         if file?.isDirect == false { log.notice("The tier-dir has no direct I/O, so it also uses the page cache") }
-        self.init(disk: file, warn: { log.warning($0) }) { work in if !lifecycle.start("dictionary", work) { work() } }
+        self.init(
+            disk: file,
+            warn: { log.warning($0) },
+            endNode: { failure in
+                if !lifecycle.hasEnded { log.warning(failure) }
+                lifecycle.end(failure: failure)
+            },
+            runInBackground: { work in if !lifecycle.start("dictionary", work) { work() } }
+        )
     }
 
     /// Whether the node may have cold values. It stays true after the compression was switched off.

@@ -44,8 +44,13 @@ package struct Transport: Sendable {
 
     /// Like `send`. The next call must begin with the first byte that this call did not report as sent.
     ///
-    /// During a TLS handshake no data is sent, so the caller must also retry after each `receive`.
+    /// During a TLS handshake no data is sent, so the caller must also retry after each `receive`. A node that
+    /// has ended sends nothing, as if its process had exited.
     package func send(_ bytes: Bytes) -> Int {
+        guard !Lifecycle.hasEndedForThisThread else {
+            errno = EPIPE
+            return -1
+        }
         guard let tls else { return unsafe Glibc.send(file, bytes.base, bytes.count, Int32(MSG_NOSIGNAL)) }
         return tls.send(bytes, to: file)
     }

@@ -192,6 +192,47 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        ["EVAL", "redis.call('SET', 'copy', redis.call('GET', 'text'))", "0"],
+        ["EVAL", "return redis.call('HRANDFIELD', 'hash', -3)", "0"], ["SAVE"], ["DEBUG", "DIGEST"],
+    ])
+    func `ends alone if its tier cannot be read, and keeps its files whole`(command: [String]) async throws {
+        try await withFolder { folder in
+            let directives: KeyValuePairs = [
+                "appendonly": "yes", "appendfsync": "always", "tier-dir": "tier", "tier-size": "64mb",
+                "debug-cold-values": "yes", "enable-protected-configs": "yes", "enable-debug-command": "yes",
+            ]
+            let (configuration, value) = (
+                ApusConfiguration(directory: folder, directives: directives), String(repeating: "v", count: 60)
+            )
+            try await withServer(configuration) { server in
+                try await server.call("MSET", "text", value, "other", value)
+                try await server.call("HSET", "hash", "field", value)
+                // The tier closes a segment every 20 ms.
+                try await wait(until: "the values are on the disk") {
+                    try await server.call("EVAL", "redis.call('GET', 'text') redis.call('HGETALL', 'hash')", 0)
+                    let before = try await server.info("tier_blocking_reads").flatMap { Int($0) } ?? 0
+                    try await server.call("EVAL", "redis.call('GET', 'text') redis.call('HGETALL', 'hash')", 0)
+                    return try await server.info("tier_blocking_reads") == "\(before + 2)"
+                }
+                try await server.call("CONFIG", "SET", "debug-tier-read-errors", "yes")
+
+                await #expect(throws: ApusError.self) { try await server.call(arguments: command) }
+
+                let error = await #expect(throws: ApusError.self) { try await server.waitUntilStopped() }
+                #expect(error?.description.contains("cannot be read from tier-dir") == true)
+            }
+            #expect(!names(in: folder).contains("dump.rdb"))
+            try await withServer(configuration) { server in
+                let (text, field) = (
+                    try await server.call("GET", "text"), try await server.call("HGET", "hash", "field")
+                )
+                let keyCount = try await server.call("DBSIZE")
+                #expect(text.string == value && field.string == value && keyCount.integer == 3)
+            }
+        }
+    }
+
     @Test func `evicts no key for the memory of the program or of another server`() async throws {
         try await withServer(.init(directives: ["maxmemory": "4mb", "maxmemory-policy": "allkeys-lru"])) { small in
             try await withServer { large in

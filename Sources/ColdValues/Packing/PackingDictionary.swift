@@ -52,7 +52,7 @@ final class PackingDictionary: ColdHolder, @unchecked Sendable {
         return body
     }
 
-    override func read(_ body: Bytes) -> [UInt8] {
+    override func read(_ body: Bytes) -> [UInt8]? {
         let count = Int(unsafe ZSTD_getFrameContentSize(body.base, body.count))
         var plain = [UInt8](repeating: 0, count: count)
         let result = contexts.withOne {

@@ -26,13 +26,20 @@ final class Drive: Sendable {
     let fetchSignal = Semaphore()
     private let disk: any TierDisk
     private let warn: @Sendable (String) -> Void
+    private let endNode: @Sendable (_ failure: String) -> Void
     /// The two queues take turns.
     private let fetches = Mutex((urgent: Queue(), ahead: Queue(), isTurnOfUrgent: true))
     private let facts = Mutex((counters: TierCounters(), settings: ColdSettings(), fileBytes: 0))
 
     private static let attemptCount = 3
 
-    init(_ disk: any TierDisk, warn: @escaping @Sendable (String) -> Void) { (self.disk, self.warn) = (disk, warn) }
+    init(
+        _ disk: any TierDisk,
+        warn: @escaping @Sendable (String) -> Void,
+        endNode: @escaping @Sendable (String) -> Void
+    ) {
+        (self.disk, self.warn, self.endNode) = (disk, warn, endNode)
+    }
 
     var settings: ColdSettings {
         get { facts.withLock { $0.settings } }
@@ -97,13 +104,15 @@ final class Drive: Sendable {
     }
 
     /// Reads for work that can neither fail nor go on without the value, such as a change of the primary.
-    func orEnd(_ read: () throws(SystemError) -> [UInt8]) -> [UInt8] {
+    ///
+    /// - Returns: nil after it has ended the node. The executable exits before that.
+    func orEnd(_ read: () throws(SystemError) -> [UInt8]) -> [UInt8]? {
         for _ in 1..<Self.attemptCount { if let bytes = try? read() { return bytes } }
         do { return try read() } catch {
-            warn(
+            endNode(
                 "A value cannot be read from tier-dir (\(error)). Exiting, so that a replica or the saved files take over."
             )
-            _exit(1)
+            return nil
         }
     }
 

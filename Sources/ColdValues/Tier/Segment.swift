@@ -142,15 +142,15 @@ final class Segment: ColdHolder, @unchecked Sendable {
 
     // MARK: Reading
 
-    override func read(_ body: Bytes) -> [UInt8] {
+    override func read(_ body: Bytes) -> [UInt8]? {
         let number = body.word16(at: 0)
         let (fetch, isWritten) = state.withLock { ($0.loadings[number]?.fetch, $0.extent != nil) }
         if let record = fetch?.record { return record.withBytes(plainForm) }
         if isWritten { drive.count { $0.blockingReadCount += 1 } }
-        return drive.orEnd { () throws(SystemError) in try load(number) }.withBytes(plainForm)
+        return drive.orEnd { () throws(SystemError) in try load(number) }?.withBytes(plainForm)
     }
 
-    override func read(_ bodies: [Bytes], _ visit: (Int, [UInt8]) -> Void) {
+    override func read(_ bodies: [Bytes], _ visit: (Int, [UInt8]?) -> Void) {
         let numbers = bodies.map { $0.word16(at: 0) }
         let (extent, ranges) = state.withLock { state in
             (state.extent, numbers.map { state.range(at: state.index(of: $0)) })
@@ -166,7 +166,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
             }
             let bytes = drive.orEnd { () throws(SystemError) in try drive.read(start..<end, of: extent) }
             for index in group {
-                let plain = bytes.withBytes { bytes in
+                let plain = bytes?.withBytes { bytes in
                     let record = bytes[ranges[index].lowerBound - start..<ranges[index].upperBound - start]
                     return isIntact(record, numbers[index]) ? plainForm(of: record) : read(bodies[index])
                 }
@@ -192,7 +192,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
         record.word64(at: 0) == checksum(of: record, number)
     }
 
-    private func plainForm(of record: Bytes) -> [UInt8] {
+    private func plainForm(of record: Bytes) -> [UInt8]? {
         let (value, dictionary) = (record[Self.headByteCount..<record.count], Int(record[8]))
         return dictionary == 0 ? value.array : state.withLock { $0.dictionaries[dictionary - 1] }.read(value)
     }

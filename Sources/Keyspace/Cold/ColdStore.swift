@@ -43,11 +43,12 @@ open class ColdHolder: @unchecked Sendable {
 
     public init(isOnDisk: Bool, tally: ColdTally) { (self.isOnDisk, self.tally) = (isOnDisk, tally) }
 
-    /// Returns the plain form of a value. It waits for the disk if necessary, and ends the process if that fails.
-    open func read(_ body: Bytes) -> [UInt8] { preconditionFailure("a subclass reads its values") }
+    /// Returns the plain form of a value. It waits for the disk if necessary. If that fails, it ends the node, and
+    /// returns nil.
+    open func read(_ body: Bytes) -> [UInt8]? { preconditionFailure("a subclass reads its values") }
 
     /// Reads many values in the cheapest order. `visit` gets the index of each.
-    open func read(_ bodies: [Bytes], _ visit: (Int, [UInt8]) -> Void) {
+    open func read(_ bodies: [Bytes], _ visit: (Int, [UInt8]?) -> Void) {
         for (index, body) in bodies.enumerated() { visit(index, read(body)) }
     }
 

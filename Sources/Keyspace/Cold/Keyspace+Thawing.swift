@@ -31,7 +31,7 @@ extension Keyspace {
         let plain = cold.holder.read(cold.body)
         place.bucket[place.position] = makeHot(entry, cold, from: plain)
         let key = Key(bytes: entry.key, hash: key.hash, slot: key.slot)
-        thawed.append(ThawedValue(cold: entry, key: key, database: database, plain: plain))
+        thawed.append(ThawedValue(cold: entry, key: key, database: database, plain: plain ?? []))
     }
 
     public var hasThawedValues: Bool { !thawed.isEmpty }

@@ -39,12 +39,17 @@ extension Entry {
 
 extension Keyspace {
     /// Creates a hot entry like `entry`, which is in no table.
-    func makeHot(_ entry: Entry, _ cold: ColdValue, from plain: [UInt8]) -> Entry {
-        let hot = plain.withBytes {
+    ///
+    /// - Parameter plain: nil if the value is lost. An empty string then stands in for it, so that the running command
+    ///   can return. Its node has ended, so no client, replica or file sees the result.
+    func makeHot(_ entry: Entry, _ cold: ColdValue, from plain: [UInt8]?) -> Entry {
+        let hot = (plain ?? []).withBytes {
             Entry.make(
                 entry.key,
                 expiry: entry.expiry,
-                payload: payload(of: cold, $0, keyCount: entry.key.count),
+                payload: plain == nil
+                    ? stringPayload($0, .raw, keyCount: entry.key.count)
+                    : payload(of: cold, $0, keyCount: entry.key.count),
                 memory: memory
             )
         }
@@ -66,10 +71,13 @@ extension Keyspace {
         case .hashTable:
             let table = ElementTable(plainForm: plain, holdingValues: cold.type == .hash, in: environment)
             return .aggregate(unsafe Aggregate(cold.type, .hashTable, base: table.base))
-        default:
-            return cold.encoding == .embedded || Self.fits(plain.count, keyCount: keyCount)
-                ? .short(plain, cold.encoding) : .outside(StringBlock(copying: plain, memory: memory))
+        default: return stringPayload(plain, cold.encoding, keyCount: keyCount)
         }
+    }
+
+    private func stringPayload(_ plain: Bytes, _ encoding: Encoding, keyCount: Int) -> Payload {
+        encoding == .embedded || Self.fits(plain.count, keyCount: keyCount)
+            ? .short(plain, encoding) : .outside(StringBlock(copying: plain, memory: memory))
     }
 }
 

@@ -135,7 +135,12 @@ public final class TestNode {
 
     /// Lets values become cold from the next `configure` on. The test runs the work of the tier's threads.
     package func allowColdValues(on disk: SimulatedDisk?) -> ColdStorage {
-        let storage = ColdStorage(disk: disk, warn: { _ in }, runInBackground: { $0() })
+        let storage = ColdStorage(
+            disk: disk,
+            warn: { _ in },
+            endNode: { preconditionFailure($0) },
+            runInBackground: { $0() }
+        )
         coldStorage = storage
         return storage
     }

@@ -166,6 +166,8 @@ extension Worker {
     /// While received requests have yet to run, a broken connection drops the bytes instead.
     @inline(__always)
     func transmit(_ bytes: Bytes, to client: Client) -> Int? {
+        // A command during which the node has ended may have seen a stand-in for a lost value.
+        guard !hasEnded else { return nil }
         while true {
             let count = client.send(bytes)
             guard count > 0 else {
