@@ -19,6 +19,12 @@ final class Spool: Sendable {
         var bases: [ObjectName] = []
         var held: [ObjectName] = []
         var logByteCount = 0
+
+        /// Whether each object is in its list, and the sum is that of the log.
+        var isConsistent: Bool {
+            !waiting.contains(where: \.isOfBase) && bases.allSatisfy(\.isOfBase)
+                && logByteCount == (waiting + held).reduce(0) { $0 + ($1.range?.count ?? 0) }
+        }
     }
 
     /// The spool leaves so much of the disk to the node's other files.
@@ -109,8 +115,10 @@ final class Spool: Sendable {
     func remove(_ name: ObjectName) {
         Files.remove(path(of: name))
         state.withLock { state in
-            if name.isOfBase { state.bases.removeFirst() } else { state.waiting.removeFirst() }
+            let first = name.isOfBase ? state.bases.removeFirst() : state.waiting.removeFirst()
+            assert(first == name, "objects are uploaded in their order")
             state.logByteCount -= name.range?.count ?? 0
+            assert(state.isConsistent)
         }
     }
 
@@ -124,6 +132,7 @@ final class Spool: Sendable {
             let dropped = Array(state.held.prefix(count))
             state.held.removeFirst(count)
             state.logByteCount -= dropped.reduce(0) { $0 + ($1.range?.count ?? 0) }
+            assert(state.isConsistent)
             return dropped
         }
         for name in dropped { Files.remove(path(of: name, isHeld: true)) }
@@ -131,8 +140,11 @@ final class Spool: Sendable {
 
     /// Lets the held objects be uploaded, because this node has become a primary.
     func releaseHeld() {
-        for name in state.withLock({ exchange(&$0.held, with: []) }) {
-            state.withLock { $0.logByteCount -= name.range?.count ?? 0 }
+        let released = state.withLock { state in
+            state.logByteCount -= state.held.reduce(0) { $0 + ($1.range?.count ?? 0) }
+            return exchange(&state.held, with: [])
+        }
+        for name in released {
             // A file that is lost shows as a gap when the archive is audited.
             try? add(Self.file(of: name, isHeld: true), as: name)
         }

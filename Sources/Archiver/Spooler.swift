@@ -122,6 +122,7 @@ struct Spooler {
 
     private mutating func append(_ range: Range<Int64>, of stretch: Stretch) {
         guard segment != nil, !range.isEmpty else { return }
+        assert(segment?.offsets.upperBound == range.lowerBound, "a segment has no hole")
         let isWhole = stretch.forEachPiece(of: range) { bytes in
             guard loss == nil else { return }
             do { try append(bytes) } catch { lose("\(error)") }
@@ -158,6 +159,8 @@ struct Spooler {
     private mutating func seal() {
         sealedAt = Clock.steadyMilliseconds()
         guard let open = segment, open.file != nil || loss == nil && open.time > open.sealedTime else { return }
+        assert(open.file != nil || open.offsets.isEmpty, "the bytes of a segment are in its file")
+        assert(open.time >= open.sealedTime, "the times of a timeline ascend")
         var next = open
         (next.file, next.sealedTime, next.offsets) = (nil, open.time, open.offsets.upperBound..<open.offsets.upperBound)
         segment = next

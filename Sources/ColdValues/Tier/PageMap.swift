@@ -5,10 +5,15 @@ internal import Synchronization
 /// Thread: any.
 final class PageMap: Sendable {
     private struct State {
-        /// Invariant: sorted, and no run touches another one or `end`.
         var free: [Range<Int>] = []
         var end = 0
         var usedCount = 0
+
+        /// Whether the free runs are sorted, touch neither each other nor `end`, and have all unused pages.
+        var isConsistent: Bool {
+            zip(free, free.dropFirst().map(\.lowerBound) + [end]).allSatisfy { !$0.isEmpty && $0.upperBound < $1 }
+                && free.reduce(usedCount) { $0 + $1.count } == end
+        }
 
         mutating func take(_ count: Int, ofRun index: Int) -> Range<Int> {
             let taken = free[index].prefix(count)
@@ -44,6 +49,7 @@ final class PageMap: Sendable {
                 }
                 left -= runs[runs.count - 1].count
             }
+            assert(state.isConsistent)
             return runs
         }
         return Extent(runs, of: self)
@@ -62,6 +68,7 @@ final class PageMap: Sendable {
                 start = state.free.remove(at: index).lowerBound
             }
             if end == state.end { state.end = start } else { state.free.insert(start..<end, at: index) }
+            assert(state.isConsistent)
         }
     }
 }

@@ -40,7 +40,16 @@ final class Segment: ColdHolder, @unchecked Sendable {
                 let middle = range.lowerBound + range.count / 2
                 range = records[middle].number <= number ? middle..<range.upperBound : range.lowerBound..<middle
             }
+            assert(records[range.lowerBound].number == number, "a value has outlived its record")
             return range.lowerBound
+        }
+
+        /// Whether the records are sorted, and the bytes are either in the buffer or in the extent.
+        var isConsistent: Bool {
+            zip(records, records.dropFirst()).allSatisfy { $0.number < $1.number && $0.start < $1.start }
+                && deadBytes
+                    == records.indices.reduce(0) { $0 + (records[$1].references == 0 ? range(at: $1).count : 0) }
+                && buffer.count == (extent == nil ? byteCount : 0)
         }
 
         func range(at index: Int) -> Range<Int> {
@@ -70,13 +79,15 @@ final class Segment: ColdHolder, @unchecked Sendable {
 
     // MARK: Writing
 
-    /// Returns the body of the value; nil if the segment is full. Must not be called after `write`.
+    /// Returns the body of the value; nil if the segment is full.
     func append(_ value: Bytes, packedWith dictionary: ColdHolder?) -> [UInt8]? {
         state.withLock { state in
             let start = state.byteCount
+            assert(state.extent == nil && state.buffer.count == start, "a written segment takes no value")
             guard start + Self.headByteCount + value.count <= Self.capacity,
                 let number = UInt16(exactly: state.records.count)
             else { return nil }
+            assert(state.records.last?.number ?? 0 <= number, "a compacted segment takes no value")
             if let dictionary, !state.dictionaries.contains(where: { $0 === dictionary }) {
                 state.dictionaries.append(dictionary)
             }
@@ -99,6 +110,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
     func write(below byteLimit: Int) throws(SystemError) {
         let extent = try drive.write(state.withLock { $0.buffer }, below: byteLimit)
         state.withLock { state in
+            assert(state.extent == nil && state.isConsistent)
             (state.extent, state.buffer) = (extent, [])
             // The copy has no spare capacity.
             state.records = state.records.map(\.self)
@@ -113,6 +125,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
         guard let extent else { return true }
         let bytes = try drive.read(0..<count, of: extent)
         return state.withLock { state in
+            assert(state.extent === extent && state.isConsistent)
             var records: [Record] = []
             state.buffer.reserveCapacity(state.byteCount - state.deadBytes)
             for (index, record) in state.records.enumerated() where record.references > 0 {
@@ -124,6 +137,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
             }
             drive.deadBytes.subtract(exchange(&state.deadBytes, with: 0), ordering: .relaxed)
             (state.records, state.byteCount, state.extent) = (records, state.buffer.count, nil)
+            assert(state.isConsistent)
             return !records.isEmpty
         }
     }
@@ -133,6 +147,7 @@ final class Segment: ColdHolder, @unchecked Sendable {
     private func addReferences(_ change: Int, to number: UInt16) {
         state.withLock { state in
             let index = state.index(of: number)
+            assert(state.records[index].references > 0, "a dead record stays dead")
             state.records[index].references = UInt16(Int(state.records[index].references) + change)
             guard state.records[index].references == 0 else { return }
             state.deadBytes += state.range(at: index).count

@@ -84,6 +84,7 @@ final class Tier: Sendable {
 
     private func seal(_ state: inout State) {
         guard let segment = state.open.take() else { return }
+        assert(!state.unwritten.contains { $0 === segment }, "a segment is written once")
         state.unwritten.append(segment)
         alarm.ring()
     }

@@ -43,7 +43,10 @@ public final class Drafts: @unchecked Sendable {
     deinit { free() }
 
     /// Frees all values. The drafts must not be used afterwards.
-    public func free() { for draft in exchange(&drafts, with: [:]).values { Self.free(draft) } }
+    public func free() {
+        assert(drafts.isEmpty || isConsistent)
+        for draft in exchange(&drafts, with: [:]).values { Self.free(draft) }
+    }
 
     /// Lets a key without a draft count as removed.
     public func hide(_ key: Key, in database: Int, of keyspace: Keyspace) {
@@ -107,6 +110,7 @@ public final class Drafts: @unchecked Sendable {
         }
         log.restoreOriginals(recordingRedo: true)
         for (key, draft) in taken { store(draft, as: key) }
+        assert(log.originals.isEmpty, "no draft stays in a table")
     }
 
     /// Lets all keys of a database count as removed. All partitions must be locked.
@@ -119,6 +123,12 @@ public final class Drafts: @unchecked Sendable {
         }
         countChanges[database] = nil
         flushed.insert(database)
+        assert(isConsistent)
+    }
+
+    /// Whether the sums and the list of new keys agree with the drafts.
+    private var isConsistent: Bool {
+        byteCount == drafts.values.reduce(0) { $0 + $1.growth } && created.allSatisfy { drafts[$0]?.typeName != nil }
     }
 
     private func store(_ draft: Draft, as key: StoredKey) {
@@ -133,6 +143,7 @@ public final class Drafts: @unchecked Sendable {
         case .changed(let journal, _): draft.growth = journal.byteCount
         }
         let former = drafts[key]
+        if case .whole = former?.value { assertionFailure("a draft is replaced without having been placed, and leaks") }
         let (existed, exists) = (former.map { $0.typeName != nil } ?? (committed != nil), draft.typeName != nil)
         draft.replayedByteCount = former?.replayedByteCount ?? 0
         drafts[key] = draft

@@ -19,6 +19,8 @@ final class Journal {
     struct Shape: Equatable {
         let type: ValueType
         let size: Int?
+
+        init(of entry: Entry, in keyspace: Keyspace) { (type, size) = (entry.type, keyspace.size(of: entry)) }
     }
 
     /// The key that had the value at first.
@@ -46,7 +48,7 @@ final class Journal {
         guard let address = entry.address else { return nil }
         self.address = address
         origin = key
-        shape = Shape(type: entry.type, size: keyspace.size(of: entry))
+        shape = Shape(of: entry, in: keyspace)
         payload = entry.payload
         expiry = entry.expiry
         access = entry.access
@@ -69,7 +71,10 @@ final class Journal {
     }
 
     /// Takes the value, which its key has lost.
-    func setValueAside(in keyspace: Keyspace, freesLazily: Bool) { holder = (keyspace, freesLazily) }
+    func setValueAside(in keyspace: Keyspace, freesLazily: Bool) {
+        assert(holder == nil, "a value that is set aside has no key to lose")
+        holder = (keyspace, freesLazily)
+    }
 
     func freeValueIfSetAside() {
         guard let (keyspace, freesLazily) = holder.take() else { return }
@@ -85,11 +90,13 @@ final class Journal {
         notedParts = []
         byteCount = 0
         attachValue(as: origin, expiry: expiry, in: keyspace, after: exchange(&steps, with: []))
+        assert(keyspace.storedEntry(of: origin).map { Shape(of: $0, in: keyspace) } == shape, "a change was not noted")
     }
 
     /// Gives the value, which is set aside, to a key without an entry.
     func attachValue(as key: StoredKey, expiry: Int64?, in keyspace: Keyspace, after steps: [Step]) {
         guard let former = holder.take()?.keyspace else { preconditionFailure("an unprotected key has the value") }
+        assert(keyspace.storedEntry(of: key) == nil, "a key would have two entries")
         if former !== keyspace { former.memory.handOver(payload.outsideUsedBytes, to: keyspace.memory) }
         payload.didMove(to: keyspace, slot: key.slot)
         let entry = key.withKey { Entry.make($0.bytes, expiry: expiry, payload: payload, memory: keyspace.memory) }

@@ -74,6 +74,7 @@ public final class UndoLog {
 
     /// Keeps all changes.
     public func commit() {
+        assert(isConsistent)
         for index in originals.indices { originals[index].keyspace.undoLog = nil }
         if journals.values.contains(where: \.mayShrink) { shrinkLists() }
         for original in originals {
@@ -114,8 +115,9 @@ public final class UndoLog {
         keyspace.free(entry, lazily: true)
     }
 
-    /// No protected key may have an entry.
     func restoreOriginals(recordingRedo: Bool) {
+        assert(isConsistent)
+        assert(originals.allSatisfy { $0.keyspace.storedEntry(of: $0.key) == nil }, "a key would have two entries")
         for original in originals {
             let (key, keyspace) = (original.key, original.keyspace)
             switch original.value {
@@ -130,6 +132,12 @@ public final class UndoLog {
         removeAll()
     }
 
+    /// Whether all keys can be found, and their partitions still report to this log.
+    private var isConsistent: Bool {
+        indices.count == (originals.count > Self.shortCount ? originals.count : 0)
+            && originals.allSatisfy { $0.keyspace.undoLog === self && $0.keyspace.undoBytes >= 0 }
+    }
+
     private func index(of key: Key, in database: Int) -> Int? {
         guard indices.isEmpty else { return indices[StoredKey(key, in: database)] }
         return originals.indices.first { index in
@@ -139,11 +147,15 @@ public final class UndoLog {
     }
 
     private func add(_ key: StoredKey, _ value: Original.Value, _ keyspace: Keyspace) {
+        assert(keyspace.undoLog ?? self === self, "a partition has one undo log at a time")
+        assert(original(of: key) == nil, "only the first state of a key is kept")
         keyspace.undoLog = self
         switch value {
         case .absent: break
         case .whole(let entry): keyspace.undoBytes += entry.usedBytes
-        case .journaled(let journal): journals[journal.address] = journal
+        case .journaled(let journal):
+            assert(journals[journal.address] == nil, "a value has one journal")
+            journals[journal.address] = journal
         }
         originals.append(Original(key: key, keyspace: keyspace, value: value))
         guard originals.count > Self.shortCount else { return }

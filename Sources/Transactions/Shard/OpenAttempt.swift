@@ -71,6 +71,7 @@ final class OpenAttempt {
     private func add(_ name: KeyName) -> Bool {
         guard knownKeys.insert(name).inserted else { return false }
         keys.append(name)
+        assert(keys.count == knownKeys.count)
         return true
     }
 
