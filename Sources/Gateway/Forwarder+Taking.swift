@@ -37,7 +37,7 @@ extension Forwarder {
     private func take(_ input: Bytes, isAdmitted: Bool) -> Int? {
         let shard = ShardAccess(gateway.executor)
         shard.confirmConditions()
-        guard isAdmitted || session.mayForwardDirectly && !shard.isPausedByGateway else { return nil }
+        guard isAdmitted || shard.mayForward(for: session) else { return nil }
         expectsForwarding = false
         var parser = RequestReader(input, for: session, gateway)
         guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
@@ -74,7 +74,7 @@ extension Forwarder {
             }
             batch.plan.add(request, gateway)
             if shard.isMonitored { shard.show(forwarded: request.command, request.arguments, of: session) }
-            guard request.end < input.count, session.mayForwardDirectly, !shard.isPausedByGateway,
+            guard request.end < input.count, shard.mayForward(for: session),
                 batchLimit.allowsMore(after: batch.plan.commandCount, byteCount: request.end),
                 let next = parser.next(), next.command.fitsBatch, mayForward(next),
                 !gateway.isAcrossShards(next.command, next.arguments)
@@ -88,11 +88,8 @@ extension Forwarder {
         return request.end
     }
 
-    /// Makes the checks of the executor's admission. If one fails, the executor writes the error.
     private func mayForward(_ request: ParsedRequest) -> Bool {
-        let (command, arguments) = (request.command, request.arguments)
-        return command.arity.allows(arguments.count) && !command.flags.contains(.protected)
-            && (session.obstacles.isEmpty || gateway.executor.access.isAllowed(command, arguments, session))
+        ShardAccess(gateway.executor).mayForward(request.command, request.arguments, of: session)
     }
 
     private func beginSingle(_ request: ParsedRequest) -> Int {

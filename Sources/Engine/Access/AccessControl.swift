@@ -19,10 +19,7 @@ public struct AccessControl {
         _ arguments: Arguments,
         _ session: Session,
         in context: Denial.Context
-    ) -> String? {
-        let database = session.transaction?.selectedDatabase ?? executor.call.database
-        return accessRefusal(of: command, arguments, session, in: context, database: database)
-    }
+    ) -> String? { accessRefusal(of: command, arguments, session, in: context, database: nil) }
 
     /// Like `accessRefusal`, for commands that each have their database.
     func firstRefusal(among statements: [Statement], _ session: Session) -> String? {
@@ -112,13 +109,15 @@ public struct AccessControl {
         }
     }
 
+    /// - Parameter database: nil for the selected one.
     func accessRefusal(
         of command: Command,
         _ arguments: Arguments,
         _ session: Session,
         in context: Denial.Context,
-        database: Int
+        database: Int?
     ) -> String? {
+        let database = database ?? session.transaction?.selectedDatabase ?? executor.call.database
         guard let denial = denial(of: command, arguments, session, database: database), let user = session.user else {
             return nil
         }

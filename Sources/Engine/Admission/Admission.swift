@@ -1,4 +1,5 @@
-// Answers "may this run here now?" for a command, an EXEC, a call of a script, and a part of a transaction.
+// Answers "may this run here now?" for a command, an EXEC, a call of a script, and a part of a transaction. It also
+// admits the requests and calls that an entry node sends to other nodes.
 //
 // The caller asks twice: before it locks the partitions, and when it has them and knows that this node serves the keys.
 // The first rule that applies decides, in the order of Redis and Valkey. A command without any obstacle bit needs no
@@ -30,8 +31,8 @@ struct Admission {
                 return .postpone(.pause)
             }
             return executor.obstacles.contains(.besideScript) ? verdictBesideScripts(on: work, arguments) : .run
-        case .scriptCall(_, let isReadOnly, let hasWritten):
-            return scriptRefusal(of: work, isReadOnly: isReadOnly, hasWritten: hasWritten).map(Verdict.refuse) ?? .run
+        case .scriptCall(let arguments, let script):
+            return scriptRefusal(of: work, arguments, by: script).map(Verdict.refuse) ?? .run
         case .part:
             if let refusal = denial(of: work) ?? executor.adopted.slowScripts.first?.refusal { return .refuse(refusal) }
             return executor.isStalled ? .postpone(.busy) : .run
@@ -42,7 +43,7 @@ struct Admission {
     /// locked, unless the request is only queued.
     @inline(__always)
     func verdict(on work: WorkUnit) -> Verdict {
-        if case .scriptCall(let arguments, _, _) = work.kind {
+        if case .scriptCall(let arguments, _) = work.kind {
             // The script has waited for its keys before it began. So these are keys that it has not declared.
             return areKeysInUse(work.command, arguments) ? .refuse(.undeclaredKeysInUse) : .run
         }
@@ -100,41 +101,22 @@ struct Admission {
     }
 
     @inline(__always)
-    private func denial(of work: WorkUnit) -> CommandRefusal? {
+    func denial(of work: WorkUnit) -> CommandRefusal? {
         let (access, session) = (executor.access, work.session)
         guard session.obstacles.contains(.restricted) else { return nil }
         let text =
             switch work.kind {
             case .request(let arguments): access.accessRefusal(of: work.command, arguments, session, in: .toplevel)
-            case .scriptCall(let arguments, _, _): access.accessRefusal(of: work.command, arguments, session, in: .lua)
+            case .scriptCall(let arguments, let script):
+                access.accessRefusal(of: work.command, arguments, session, in: .lua, database: script.remoteDatabase)
             case .part(let part): access.firstRefusal(among: part.statements + part.remoteStatements, session)
             }
         return text.map { CommandRefusal(.noPermission, $0) }
     }
 
     @inline(__always)
-    private func memoryRefusal(of work: WorkUnit) -> CommandRefusal? {
+    func memoryRefusal(of work: WorkUnit) -> CommandRefusal? {
         work.isOutOfMemory && work.flags.contains(.denyoom) ? .outOfMemory : nil
-    }
-
-    @inline(__always)
-    private func scriptRefusal(of work: WorkUnit, isReadOnly: Bool, hasWritten: Bool) -> CommandRefusal? {
-        let flags = work.command.flags
-        if executor.obstacles.contains(.stale), !flags.contains(.stale) {
-            return CommandRefusal(.notPrimary, "ERR Can not execute the command on a stale replica")
-        }
-        if let denial = denial(of: work) { return denial }
-        if isReadOnly, !flags.isDisjoint(with: [.write, .mayReplicate]) {
-            return .readOnlyScript
-        }
-        // A script that has begun to write is not stopped, which would leave it half done.
-        guard flags.contains(.write), !hasWritten else { return nil }
-        let limits = executor.frame.limits
-        guard let refusal = limits.map(\.refusal) ?? executor.adopted.refusalOfWrites(for: work.session) else {
-            return memoryRefusal(of: work)
-        }
-        executor.frame.limits?.hasRefused = true
-        return refusal
     }
 
     // MARK: Other work

@@ -50,6 +50,8 @@ package struct CommandRefusal: Equatable, Sendable {
 
 extension CommandRefusal {
     package static let loading = Self(.loading, "LOADING Redis is loading the dataset in memory")
+    static let wrongArityInScript = Self(.wrongContext, "ERR Wrong number of args calling Redis command from script")
+    static let forbiddenInScripts = Self(.wrongContext, ScriptCallRules.forbiddenText)
     static let readOnlyScript = Self(.wrongContext, "ERR Write commands are not allowed from read-only scripts.")
     package static let outOfMemory = Self(.outOfMemory, CommandError.outOfMemory.message?.description ?? "OOM")
     static let readOnly = Self(.notPrimary, "READONLY You can't write against a read only replica.")

@@ -9,7 +9,7 @@ package struct WorkUnit {
         /// A request of the session. EXEC stands for all queued commands.
         case request(Arguments)
         /// A command of a running script, which cannot wait.
-        case scriptCall(Arguments, isReadOnly: Bool, hasWritten: Bool)
+        case scriptCall(Arguments, CallingScript)
         /// It counts as an EXEC.
         case part(TransactionPart)
     }
@@ -48,7 +48,7 @@ package struct WorkUnit {
                 return condition(command, arguments)
             }
             return transaction.queued.contains { condition($0.command, $0.arguments.arguments) }
-        case .scriptCall(let arguments, _, _): return condition(command, arguments)
+        case .scriptCall(let arguments, _): return condition(command, arguments)
         case .part(let part): return part.statements.contains { condition($0.command, $0.words.arguments) }
         }
     }
@@ -59,6 +59,14 @@ package struct WorkUnit {
             return false
         }
     }
+}
+
+/// The facts about a script on which the admission of its calls depends.
+package struct CallingScript {
+    let isReadOnly: Bool
+    let hasWritten: Bool
+    /// The selected database of a script across shards; nil if the calls run on this node.
+    var remoteDatabase: Int?
 }
 
 /// A command with its arguments and its database.

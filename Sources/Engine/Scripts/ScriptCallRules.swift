@@ -1,4 +1,4 @@
-// Which commands a script may call, wherever they run.
+// Finds the command that a script calls, wherever it runs. `Admission` decides whether it may run.
 
 internal import ApusCommands
 internal import ApusProtocol
@@ -17,23 +17,5 @@ struct ScriptCallRules {
             !command.lacksSubcommand(for: arguments)
         else { return nil }
         return command
-    }
-
-    @inline(__always)
-    func refusal(of command: Command, _ arguments: Arguments) -> String? {
-        guard command.arity.allows(arguments.count) else {
-            return "ERR Wrong number of args calling Redis command from script"
-        }
-        return isAllowed(command) ? nil : Self.forbiddenText
-    }
-
-    @inline(__always)
-    private func isAllowed(_ command: Command) -> Bool {
-        if command.traits.contains(.migratesKeys) { return false }
-        // Since Redis 7.2, commands that could wait are allowed, and reply at once.
-        if executor.followsRedis70, command.traits.contains(.notInScriptsOfRedis70) { return false }
-        guard command.flags.contains(.noscript) else { return true }
-        return executor.core.scripts.allowsDebugging && session.mayDebug
-            && command.traits.contains(.forDebuggingScripts)
     }
 }

@@ -57,9 +57,8 @@ extension ScriptRunner: ScriptHost {
 
     /// Returns an error if the script must not run the command.
     private func admit(_ command: Command, _ arguments: Arguments, _ run: Run) -> String? {
-        if let refusal = rules.refusal(of: command, arguments) { return refusal }
         var work = WorkUnit(
-            .scriptCall(arguments, isReadOnly: run.isReadOnly, hasWritten: run.hasWritten),
+            .scriptCall(arguments, CallingScript(isReadOnly: run.isReadOnly, hasWritten: run.hasWritten)),
             command,
             of: session
         )

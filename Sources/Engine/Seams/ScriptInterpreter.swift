@@ -127,19 +127,16 @@ package final class ScriptInterpreter {
         executor.core.ticks.now() &+ executor.core.ticks.ticks(microseconds: microseconds)
     }
 
-    /// The owners check the state of their nodes.
-    private func refusal(of command: Command, _ arguments: Arguments, _ run: Run) -> String? {
-        let text =
-            ScriptCallRules(executor: executor, session: run.session).refusal(of: command, arguments)
-            ?? executor.access.accessRefusal(of: command, arguments, run.session, in: .lua, database: run.database)
-        if let text { return text }
-        if run.script.isReadOnly(under: run.statement.command),
-            !command.flags.isDisjoint(with: [.write, .mayReplicate])
-        {
-            return CommandRefusal.readOnlyScript.text
-        }
-        let lacksMemory = run.router.isOutOfMemory && run.script.flags == nil && !run.hasWritten
-        return lacksMemory && command.flags.contains(.denyoom) ? CommandRefusal.outOfMemory.text : nil
+    private func verdict(on command: Command, _ arguments: Arguments, _ run: Run) -> Verdict {
+        let script = CallingScript(
+            isReadOnly: run.script.isReadOnly(under: run.statement.command),
+            hasWritten: run.hasWritten,
+            remoteDatabase: run.database
+        )
+        var work = WorkUnit(.scriptCall(arguments, script), command, of: run.session)
+        // A script with flags is admitted as a whole.
+        work.isOutOfMemory = run.router.isOutOfMemory && run.script.flags == nil
+        return executor.admission.verdictBeforeLocking(on: work)
     }
 
     private func refuse(_ text: String) -> Bytes {
@@ -173,9 +170,9 @@ extension ScriptInterpreter: ScriptHost {
         guard let command = ScriptCallRules(executor: executor, session: present.session).command(for: arguments) else {
             return refuse(ScriptCallRules.unknownCommandText)
         }
-        if let text = refusal(of: command, arguments, present) {
+        if case .refuse(let refusal) = verdict(on: command, arguments, present) {
             executor.meter.countRefusal(of: command.index)
-            return refuse(text)
+            return refuse(refusal.text)
         }
         var call = ScriptCall(
             Statement(command, OwnedArguments(copying: arguments), in: present.database),

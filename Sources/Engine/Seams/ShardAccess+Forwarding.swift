@@ -8,8 +8,12 @@ package import ApusProtocol
 extension ShardAccess {
     package var isMonitored: Bool { executor.obstacles.contains(.monitored) }
 
-    /// Whether a request must be admitted before it is forwarded.
-    package var isPausedByGateway: Bool { executor.adopted.isPausedByGateway(.write, at: now) }
+    /// Whether the session's next request may be forwarded without the executor, if its command may.
+    package func mayForward(for session: Session) -> Bool { executor.admission.mayForward(for: session) }
+
+    package func mayForward(_ command: Command, _ arguments: Arguments, of session: Session) -> Bool {
+        executor.admission.mayForward(command, arguments, of: session)
+    }
 
     /// A key that a client knows to be missing may be created on the target of a move.
     package func invalidateSlots(openedSince former: SlotMap, in map: SlotMap) {

@@ -202,12 +202,6 @@ open class Session {
     /// Whether the client may use DEBUG.
     open var mayDebug: Bool { true }
 
-    /// Whether only the rights of the user can keep the next request from being forwarded.
-    public final var mayForwardDirectly: Bool {
-        obstacles.isSubset(of: [.restricted, .tracksReads]) && partial.isUntouched
-            && !(cachesKeys && tracking?.isCachingGiven == true)
-    }
-
     public final var sessionAddress: SessionAddress { SessionAddress(worker: worker, id: id) }
 
     /// Whether the last command has begun, and its reply comes later.
