@@ -10,13 +10,7 @@ internal import ApusTransactions
 internal import Synchronization
 
 final class CrossShardJob: GatewayJob {
-    private enum Coordinator {
-        case declaredKeys(TransactionCoordinator)
-        case scripts(ScriptCoordinator)
-    }
-
-    private let request: TransactionRequest
-    private var coordinator: Coordinator
+    private let coordinator: TransactionCoordinator
     private let transport: StreamTransport
     /// The number of queued commands; nil for a single command.
     private let queuedCount: Int?
@@ -50,8 +44,9 @@ final class CrossShardJob: GatewayJob {
         _ client: Forwarder
     ) {
         let gateway = client.gateway
-        request = TransactionRequest(
+        let request = TransactionRequest(
             commands,
+            isQueued: queuedCount != nil,
             in: client.session.database,
             of: gateway.executor.databaseCount(for: client.session)
         )
@@ -72,15 +67,7 @@ final class CrossShardJob: GatewayJob {
             }
             transport.scripts += gateway.scripts(for: command, arguments)
         }
-        coordinator =
-            request.needsScriptCoordinator || queuedCount != nil && Self.onlyPop(commands.map(\.0))
-            ? .scripts(ScriptCoordinator(request, for: client.session, shard, gateway.coordination))
-            : .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
-    }
-
-    /// Consumers repeat such commands while their queues are empty. Run as a script, they then write no log.
-    private static func onlyPop(_ commands: [Command]) -> Bool {
-        commands.allSatisfy { $0.canBeUndone && $0.keys.first?.access.isSuperset(of: [.access, .delete]) == true }
+        coordinator = TransactionCoordinator(request, for: client.session, shard, gateway.coordination, transport)
     }
 
     deinit { table.drivenCount.subtract(1, ordering: .relaxed) }
@@ -89,24 +76,12 @@ final class CrossShardJob: GatewayJob {
         if let indexRemoval { return indexRemoval.advance(client, reply) }
         let (gateway, mark) = (client.gateway, reply.mark)
         if let queuedCount { reply.array(queuedCount) }
-        // With an older member, a script runs on one shard, with copies of its declared keys.
-        if case .scripts(let scripts) = coordinator, scripts.isBetweenAttempts,
-            !gateway.topology.map.supports(.scriptsAcrossShards)
-        {
-            coordinator = .declaredKeys(TransactionCoordinator(request, gateway.coordination, at: gateway.now))
-        }
-        let outcome =
-            switch coordinator {
-            case .declaredKeys(let coordinator): coordinator.advance(transport, reply)
-            case .scripts(let coordinator): coordinator.advance(transport, reply)
-            }
-        if case .done(let database, let nodes) = outcome {
+        let outcome = coordinator.advance(reply)
+        if case .done(let database, let nodes, let hasEmptiedIndexes) = outcome {
             nodes.forEach(client.noteWrite)
             select(database, client)
             gateway.counters.transactionCount += 1
-            if case .scripts(let scripts) = coordinator, scripts.hasEmptiedIndexes {
-                indexRemoval = IndexRemoval(holding: reply, since: mark, client)
-            }
+            if hasEmptiedIndexes { indexRemoval = IndexRemoval(holding: reply, since: mark, client) }
             return indexRemoval?.advance(client, reply) ?? true
         }
         reply.rewind(to: mark)
@@ -126,15 +101,10 @@ final class CrossShardJob: GatewayJob {
         return true
     }
 
-    var isPreparing: Bool {
-        switch coordinator {
-        case .declaredKeys(let coordinator): coordinator.isPreparing
-        case .scripts(let coordinator): coordinator.isPreparing
-        }
-    }
+    var isPreparing: Bool { coordinator.isPreparing }
 
     func end(_ client: Forwarder) {
-        if case .scripts(let coordinator) = coordinator { coordinator.cancel() }
+        coordinator.cancel()
         transport.end()
     }
 

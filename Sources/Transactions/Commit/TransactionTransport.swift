@@ -38,4 +38,19 @@ public enum StepResult {
     case answer(StepAnswer, replies: [UInt8])
     /// The step may or may not have run.
     case lost(reason: String)
+
+    /// For a step that changes nothing by itself, so that its loss only ends the attempt.
+    func answer() throws(AttemptFailure) -> StepAnswer {
+        switch self {
+        case .answer(let answer, _): return answer
+        case .lost(let reason): throw .unavailable(reason: reason)
+        }
+    }
+}
+
+extension TransactionTransport {
+    func requireLink(to node: NodeID) throws(AttemptFailure) {
+        guard let obstacle = obstacle(to: node) else { return }
+        throw obstacle.isFinal ? .final(.unreachable(reason: obstacle.reason)) : .unavailable(reason: obstacle.reason)
+    }
 }

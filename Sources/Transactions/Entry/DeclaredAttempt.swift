@@ -1,152 +1,160 @@
-// One attempt of a transaction, from `prepare` to the home's answer.
+// One attempt of a transaction whose commands name all their keys. Each shard gets its commands with `prepare`.
 
 internal import ApusCluster
+internal import ApusCommands
+internal import ApusProtocol
 
-struct Attempt {
-    enum Result {
-        case decided(CommitDecision, replies: [UInt8])
-        /// No key has changed. This part has given the answer.
-        case aborted(StepAnswer, part: Int)
-        /// The home may or may not have decided.
-        case unknown(reason: String)
+final class DeclaredAttempt: Attempt {
+    private var commit: TwoPhaseCommit<DeclaredProposal>
+
+    init(
+        _ request: TransactionRequest,
+        _ policy: RetryPolicy,
+        _ context: CoordinatorContext,
+        _ transport: any TransactionTransport
+    ) throws(AttemptFailure) {
+        guard let watches = transport.watches else { throw .final(.brokenWatch) }
+        let layout: TransactionLayout
+        do { layout = try TransactionLayout(request, policy.hints, watches: watches, transport.topology) } catch {
+            throw AttemptFailure(error)
+        }
+        if layout.parts.count > 1, let member = transport.topology.map.memberWithoutTransactions {
+            let text = "ERR Keys of several shards need a newer version of Apus on all members, and \(member) lacks it"
+            throw .final(.unsupported(text))
+        }
+        let proposal = DeclaredProposal(
+            context.nextID(),
+            request,
+            layout,
+            policy.hints,
+            copyByteLimit: context.copyByteLimit
+        )
+        commit = TwoPhaseCommit(proposal, context, transport, until: policy.deadline)
     }
 
-    struct Strategy {
-        var mode: Step.Prepare.Mode
-        /// Whether the shards are prepared one by one, in the order of their nodes, and may be waited for.
-        var isOrdered: Bool
-        var timeoutMilliseconds: Int
-        var options: Step.Decide.Options
+    var isPreparing: Bool { commit.isPreparing }
+    var workMilliseconds: Int64 { 0 }
+
+    func advance(_ output: ReplyBuffer) throws(AttemptFailure) -> TransactionOutcome? {
+        guard let commitment = try commit.advance() else { return nil }
+        let (layout, writes) = (commit.proposal.layout, commit.proposal.mode == .durable)
+        let replies = commitment.participantReplies.compactMap(\.self)
+        if replies.count == layout.parts.count - 1, layout.writeReplies([commitment.homeReplies] + replies, to: output)
+        {
+            return .done(database: layout.database, writtenNodes: writes ? commitment.nodes : [])
+        }
+        // A key that was read has changed, or has lost its lock.
+        guard writes else { throw .answer(.unknown, from: layout.parts[0].node) }
+        return .repliesLost(reason: commitment.problem ?? "a shard has not kept them", database: layout.database)
     }
+
+    func cancel() { commit.cancel() }
+}
+
+private struct DeclaredProposal: Proposal {
+    /// A read locks its keys after so many conflicts.
+    private static let optimisticLimit = 2
 
     let id: TransactionID
+    let roles: CommitRoles
     let layout: TransactionLayout
-    private let strategy: Strategy
-    private let term: HomeTerm?
+    let mode: Step.Prepare.Mode
+    /// The part of each voter.
+    private let voterParts: [Int]
+    private let options: Step.Decide.Options
+    private let timeoutMilliseconds: Int
     private let copyByteLimit: Int
-    /// The parts that get `prepare` next, the first one last.
-    private var unasked: [Int]
-    private var asked: [Int] = []
-    private var awaited: [Int] = []
-    private var votes: [(part: Int, vote: StepAnswer.Vote)] = []
-    private var failure: (answer: StepAnswer, part: Int)?
-    private(set) var isDeciding = false
+    private var votes: [(node: NodeID, vote: StepAnswer.Vote)] = []
 
-    init(_ id: TransactionID, _ layout: TransactionLayout, _ strategy: Strategy, term: HomeTerm?, copyByteLimit: Int) {
+    init(
+        _ id: TransactionID,
+        _ request: TransactionRequest,
+        _ layout: TransactionLayout,
+        _ hints: RetryHints,
+        copyByteLimit: Int
+    ) {
         self.id = id
         self.layout = layout
-        self.strategy = strategy
-        self.term = term
         self.copyByteLimit = copyByteLimit
-        unasked = layout.parts.indices.dropFirst(strategy.isOrdered ? 0 : 1).sorted {
-            layout.parts[$0].node > layout.parts[$1].node
-        }
-    }
-
-    var participants: [NodeID] { layout.parts.dropFirst().map(\.node) }
-
-    /// Returns nil while it goes on.
-    mutating func advance(_ transport: some TransactionTransport) -> Result? {
-        if isDeciding { return collectDecision(transport) }
-        collectVotes(transport)
-        while failure == nil, !strategy.isOrdered || awaited.isEmpty, let part = unasked.popLast() {
-            prepare(part, transport)
-        }
-        guard awaited.isEmpty else { return nil }
-        if failure == nil { decide(transport) }
-        return failure.map { .aborted($0.answer, part: $0.part) }
-    }
-
-    /// Leaves the open steps to `Recovery`.
-    func disconnect(_ transport: some TransactionTransport) {
-        for part in layout.parts { transport.disconnect(on: part.node) }
-    }
-
-    private mutating func prepare(_ index: Int, _ transport: some TransactionTransport) {
-        assert(!asked.contains(index), "a second prepare could run a part twice")
-        let part = layout.parts[index]
-        if let obstacle = transport.obstacle(to: part.node) {
-            return abort(.later(obstacle.reason, isError: false), of: index, transport)
-        }
-        var subtransaction = part.subtransaction
-        if index == 0 { subtransaction.transfers = layout.parts.flatMap(\.subtransaction.transfers) }
-        let request = Step.Prepare(
-            id: id,
-            mode: index == 0 ? .volatile : strategy.mode,
-            participant: ParticipantID(part: index, slot: part.slot),
-            homeSlot: term?.homeSlot ?? 0,
-            isHome: index == 0,
-            waits: strategy.isOrdered || strategy.mode == .optimistic,
-            timeoutMilliseconds: strategy.timeoutMilliseconds,
-            copyByteLimit: copyByteLimit,
-            subtransaction: subtransaction
+        timeoutMilliseconds = hints.stepTimeoutMilliseconds
+        let (parts, isTrial) = (layout.parts, hints.readTrial == .running)
+        // A watch cannot cover a whole shard, and a trial must not publish twice.
+        let isOptimistic =
+            !request.writes && hints.conflictCount < Self.optimisticLimit
+            && parts.allSatisfy { $0.subtransaction.expectedSlots == nil }
+        mode = request.writes && !isTrial ? .durable : isOptimistic ? .optimistic : .volatile
+        var options: Step.Decide.Options = isTrial ? .forbidsWrites : []
+        if request.flags.isSuperset(of: [.runsScript, .denyoom]) { options.insert(.needsMemory) }
+        self.options = options
+        // After a conflict, the attempt waits for the keys of each shard, in the order of the nodes.
+        let isOrdered = !isOptimistic && hints.conflictCount > 0
+        voterParts = parts.indices.dropFirst(isOrdered ? 0 : 1).sorted { parts[$0].node < parts[$1].node }
+        roles = CommitRoles(
+            home: parts[0].node,
+            voters: voterParts.map { parts[$0].node },
+            participants: parts.dropFirst().map(\.node),
+            logsIntents: mode == .durable && parts.count > 1,
+            isRepeatable: !request.writes,
+            asksInTurn: isOrdered
         )
-        transport.send(.prepare(request), to: part.node)
-        asked.append(index)
-        awaited.append(index)
     }
 
-    private mutating func collectVotes(_ transport: some TransactionTransport) {
-        for part in awaited {
-            guard let result = transport.receive(from: layout.parts[part].node) else { continue }
-            awaited.removeAll { $0 == part }
-            switch result {
-            case .answer(.vote(let vote), _): votes.append((part, vote))
-            case .answer(let answer, _): abort(answer, of: part, transport)
-            case .lost(let reason): abort(.later(reason, isError: false), of: part, transport)
-            }
+    func voteRequest(for voter: Int, in term: HomeTerm?) -> Step {
+        let index = voterParts[voter]
+        var subtransaction = layout.parts[index].subtransaction
+        if index == 0 { subtransaction.transfers = layout.parts.flatMap(\.subtransaction.transfers) }
+        return .prepare(
+            Step.Prepare(
+                id: id,
+                mode: index == 0 ? .volatile : mode,
+                participant: name(ofPart: index),
+                homeSlot: term?.homeSlot ?? 0,
+                isHome: index == 0,
+                waits: roles.asksInTurn || mode == .optimistic,
+                timeoutMilliseconds: timeoutMilliseconds,
+                copyByteLimit: copyByteLimit,
+                subtransaction: subtransaction
+            )
+        )
+    }
+
+    mutating func count(_ answer: StepAnswer, of voter: Int) throws(AttemptFailure) {
+        let node = roles.voters[voter]
+        switch answer {
+        case .vote(let vote): votes.append((node, vote))
+        case .tooLarge: throw .tooLarge(node)
+        default: throw .answer(answer, from: node)
         }
     }
 
-    private mutating func decide(_ transport: some TransactionTransport) {
-        assert(unasked.isEmpty && votes.count == asked.count, "only the votes of all allow a decision")
-        let (home, byteCount) = (layout.parts[0], votes.reduce(0) { $0 + $1.vote.byteCount })
+    mutating func decisionRequest(in term: HomeTerm?, _ transport: any TransactionTransport) throws(AttemptFailure)
+        -> Step
+    {
+        let (home, votes) = (layout.parts[0], exchange(&votes, with: []))
+        let byteCount = votes.reduce(0) { $0 + $1.vote.byteCount }
         if byteCount > copyByteLimit, let largest = votes.max(by: { $0.vote.byteCount < $1.vote.byteCount }) {
-            return abort(.tooLarge, of: largest.part, transport)
-        }
-        if let obstacle = transport.obstacle(to: home.node) {
-            return abort(.later(obstacle.reason, isError: false), of: 0, transport)
+            throw .tooLarge(largest.node)
         }
         let takesOptions = transport.takesOptions(home.node)
-        guard takesOptions || !strategy.options.contains(.forbidsWrites) else {
-            return abort(.refused("ERR The home cannot keep a script from writing"), of: 0, transport)
+        guard takesOptions || !options.contains(.forbidsWrites) else {
+            throw .answer(.refused("ERR The home cannot keep a script from writing"), from: home.node)
         }
         var subtransaction = home.subtransaction
         subtransaction.transfers = votes.flatMap(\.vote.transfers)
-        let request = Step.Decide(
-            id: id,
-            term: term,
-            participants: layout.parts.indices.dropFirst().map { ParticipantID(part: $0, slot: layout.parts[$0].slot) },
-            waits: strategy.mode == .optimistic,
-            validUntil: votes.map(\.vote.validUntil).min() ?? .max,
-            isOutOfMemory: votes.contains(where: \.vote.isOutOfMemory),
-            copyByteLimit: copyByteLimit - byteCount,
-            subtransaction: subtransaction,
-            options: takesOptions ? strategy.options : []
+        return .decide(
+            Step.Decide(
+                id: id,
+                term: term,
+                participants: layout.parts.indices.dropFirst().map(name),
+                waits: mode == .optimistic,
+                validUntil: votes.map(\.vote.validUntil).min() ?? .max,
+                isOutOfMemory: votes.contains(where: \.vote.isOutOfMemory),
+                copyByteLimit: copyByteLimit - byteCount,
+                subtransaction: subtransaction,
+                options: takesOptions ? options : []
+            )
         )
-        transport.send(.decide(request), to: home.node)
-        isDeciding = true
-        votes = []
     }
 
-    private mutating func collectDecision(_ transport: some TransactionTransport) -> Result? {
-        switch transport.receive(from: layout.parts[0].node) {
-        case nil: return nil
-        case .answer(.decided(let decision), let replies): return .decided(decision, replies: replies)
-        case .answer(let answer, _):
-            abort(answer, of: 0, transport)
-            return .aborted(answer, part: 0)
-        case .lost(let reason):
-            disconnect(transport)
-            return .unknown(reason: reason)
-        }
-    }
-
-    /// Frees the keys at once, although answers may be missing. The home has not decided, and never will.
-    private mutating func abort(_ answer: StepAnswer, of part: Int, _ transport: some TransactionTransport) {
-        failure = failure ?? (answer, part)
-        for part in exchange(&asked, with: []) {
-            transport.send(.abort(id, isAnswered: false), to: layout.parts[part].node)
-        }
-    }
+    private func name(ofPart index: Int) -> ParticipantID { ParticipantID(part: index, slot: layout.parts[index].slot) }
 }

@@ -1,17 +1,48 @@
-// The pauses between the attempts of one transaction, and the end of its client's patience.
+// Decides what follows a failed attempt, for every kind of transaction: another one at once, one after a pause, or the end.
 
-struct Backoff {
-    private static let longestPause: Int64 = 50
-    /// A failure explains a timeout that follows within so many milliseconds.
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+/// The facts that earlier attempts have found.
+struct RetryHints {
+    /// Scripts on copies that only read must run although a shard refuses writes. One attempt as a read shows whether
+    /// they do.
+    enum ReadTrial { case impossible, possible, running }
+
+    /// The keys that have left their MIGRATING slot, with its target.
+    var departures: [KeyName: NodeID] = [:]
+    /// The nodes that had too much to copy. The last one is the next home.
+    var homes: [NodeID] = []
+    /// The attempts that have met locked or changed keys, or have lost their own locks.
+    var conflictCount = 0
+    /// The work that conflicts have cost.
+    var lostMilliseconds: Int64 = 0
+    /// How long a shard counts on the entry node's next step.
+    var stepTimeoutMilliseconds = 1000
+    /// Whether a script has met a full shard.
+    var isOutOfMemory = false
+    var readTrial = ReadTrial.impossible
+}
+
+struct RetryPolicy {
+    enum NextStep {
+        /// At this steady time, in milliseconds.
+        case retry(at: Int64)
+        case end(TransactionOutcome)
+    }
+
+    private static let longestPauseMilliseconds: Int64 = 50
+    /// A failure explains a timeout that follows within this time.
     private static let recentMilliseconds: Int64 = 500
 
-    /// Since when the client waits, in steady milliseconds.
-    var start: Int64
-    /// The outcome if the time ends before the next answer.
-    private(set) var lastFailure: TransactionOutcome?
-    /// How long a shard counts on the entry node's next step.
-    private(set) var stepTimeoutMilliseconds = 1000
+    private(set) var hints = RetryHints()
     private let context: CoordinatorContext
+    /// Since when the client waits, in steady milliseconds.
+    private let start: Int64
+    /// The outcome if the time ends before the next answer.
+    private var lastFailure: TransactionOutcome?
     private var pauseCount = 0
 
     init(_ context: CoordinatorContext, at now: Int64) {
@@ -19,18 +50,85 @@ struct Backoff {
         start = now
     }
 
+    /// The end of the client's patience, in steady milliseconds.
     var deadline: Int64 { start + context.patienceMilliseconds }
 
-    /// A shard has given up, perhaps because the steps are slow.
-    mutating func extendStepTimeout() {
-        stepTimeoutMilliseconds = min(2 * stepTimeoutMilliseconds, 1 << 20, 2 * Int(context.patienceMilliseconds))
+    /// Lets one attempt run as a read if a shard refuses writes.
+    mutating func allowReadTrial() { hints.readTrial = .possible }
+
+    /// - Parameter workMilliseconds: see `Attempt.workMilliseconds`.
+    mutating func next(after failure: AttemptFailure, workMilliseconds: Int64 = 0, under map: SlotMap, at now: Int64)
+        -> NextStep
+    {
+        switch failure {
+        case .final(let outcome):
+            return if case .timeout = outcome { .end(lastFailure ?? outcome) } else { .end(outcome) }
+        case .unavailable(let reason): return pause(after: .timeout(reason: reason), at: now)
+        case .tooLarge(let node):
+            guard !hints.homes.contains(node) else { return .end(context.copyLimitOutcome) }
+            hints.homes.append(node)
+        case .answer(let answer, _) where changeTrial(after: answer): break
+        case .answer(let answer, let node):
+            if case .conflict = answer { hints.lostMilliseconds += workMilliseconds }
+            if let step = learn(from: answer, of: node, under: map, at: now) {
+                if case .retry = step { context.retryCount += 1 }
+                return step
+            }
+        }
+        context.retryCount += 1
+        return now < deadline ? .retry(at: now) : .end(lastFailure ?? .timeout(reason: "its keys are in use or moving"))
     }
 
-    /// Returns the time of the next attempt; nil if the client has waited long enough.
-    mutating func pause(after failure: TransactionOutcome, at now: Int64) -> Int64? {
-        guard now - start < context.timeoutMilliseconds else { return nil }
+    /// Returns nil if the next attempt may begin at once.
+    private mutating func learn(from answer: StepAnswer, of node: NodeID, under map: SlotMap, at now: Int64)
+        -> NextStep?
+    {
+        switch answer {
+        case .conflict: hints.conflictCount += 1
+        case .term(let term): context.terms[node] = term
+        // A shard has given up, perhaps because the steps are slow, or an observed key has changed.
+        case .unknown:
+            hints.conflictCount += 1
+            hints.stepTimeoutMilliseconds = min(
+                2 * hints.stepTimeoutMilliseconds,
+                1 << 20,
+                2 * Int(context.patienceMilliseconds)
+            )
+        case .departed(let keys, let target):
+            guard map.index(of: target) != nil else {
+                return pause(after: .timeout(reason: "its slot is moving"), at: now)
+            }
+            for key in keys { hints.departures[key] = target }
+        case .outOfMemory: hints.isOutOfMemory = true
+        case .tooLarge: return .end(context.copyLimitOutcome)
+        case .brokenWatch: return .end(.brokenWatch)
+        case .refused(let error): return .end(.refused(error))
+        case .later(let reason, let isError):
+            context.terms[node] = nil
+            return pause(after: isError ? .refused(reason) : .timeout(reason: reason), at: now)
+        case .vote, .decided, .done, .ran: return next(after: .unexpectedAnswer, under: map, at: now)
+        }
+        return nil
+    }
+
+    /// Returns whether the answer begins or ends the attempt as a read.
+    private mutating func changeTrial(after answer: StepAnswer) -> Bool {
+        switch (hints.readTrial, answer) {
+        case (.possible, .refused(let error)), (.possible, .later(let error, isError: true)):
+            guard [.tooFewReplicas, .failingDisk].contains(ErrorKind(error)) else { return false }
+            hints.readTrial = .running
+        case (.running, .refused), (.running, .later(_, isError: true)): hints.readTrial = .impossible
+        default: return false
+        }
+        return true
+    }
+
+    private mutating func pause(after failure: TransactionOutcome, at now: Int64) -> NextStep {
+        guard now - start < context.timeoutMilliseconds else { return .end(failure) }
+        // The move may end meanwhile, or its target may fail.
+        hints.departures = [:]
         lastFailure = deadline - now < Self.recentMilliseconds ? failure : nil
         defer { pauseCount += 1 }
-        return now + min(Self.longestPause, 1 << min(pauseCount, 6))
+        return .retry(at: now + min(Self.longestPauseMilliseconds, 1 << min(pauseCount, 6)))
     }
 }

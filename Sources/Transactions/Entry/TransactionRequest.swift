@@ -2,29 +2,37 @@
 
 public import ApusCluster
 public import ApusCommands
-internal import ApusEngine
 public import ApusProtocol
 
 /// The commands of a MULTI, or a single one. Each has a valid number of arguments.
 public struct TransactionRequest {
     let commands: [(command: Command, words: OwnedArguments)]
+    /// Whether the commands are those of a MULTI.
+    let isQueued: Bool
     let database: Int
     let databaseCount: Int
+    let writes: Bool
+    /// The flags of all commands together.
+    let flags: CommandFlags
 
-    public init(_ commands: [(command: Command, words: OwnedArguments)], in database: Int, of databaseCount: Int) {
+    public init(
+        _ commands: [(command: Command, words: OwnedArguments)],
+        isQueued: Bool = false,
+        in database: Int,
+        of databaseCount: Int
+    ) {
         self.commands = commands
+        self.isQueued = isQueued
         self.database = database
         self.databaseCount = databaseCount
+        writes = commands.contains { $0.command.mayChangeAnything }
+        flags = commands.reduce([]) { $0.union($1.command.flags) }
     }
-
-    public var writes: Bool { commands.contains { $0.command.mayChangeAnything } }
-    /// The flags of all commands together.
-    var flags: CommandFlags { commands.reduce([]) { $0.union($1.command.flags) } }
 }
 
 public enum TransactionOutcome: Sendable {
-    /// The reply of each command was written.
-    case done(database: Int, writtenNodes: [NodeID])
+    /// The reply of each command was written. A script that empties database 0 must also remove the indexes.
+    case done(database: Int, writtenNodes: [NodeID], hasEmptiedIndexes: Bool = false)
     // In the next five cases, nothing has changed.
     case brokenWatch
     /// The error of a node.
@@ -38,14 +46,6 @@ public enum TransactionOutcome: Sendable {
     case unknown(reason: String)
     /// It is or will be whole.
     case repliesLost(reason: String, database: Int)
-}
-
-/// The facts that earlier attempts have found.
-struct RetryHints {
-    /// The keys that have left their MIGRATING slot, with its target.
-    var departures: [KeyName: NodeID] = [:]
-    /// The nodes that had too much to copy. The last one is the next home.
-    var homes: [NodeID] = []
 }
 
 /// The state that the coordinators of one worker share.

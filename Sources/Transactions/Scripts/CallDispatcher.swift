@@ -65,7 +65,7 @@ final class CallDispatcher {
             }
             if spans, try !findsAllGroups(of: call, output) { return nil }
             // A part of a split call cannot be repeated alone, so during a move, the keys are found first.
-            if spans, !plan.hints.departures.isEmpty, !exchange(&areLocated, with: true) {
+            if spans, !plan.departures.isEmpty, !exchange(&areLocated, with: true) {
                 _ = try callOwners(of: keys) { $1.keys.append(keys[$0]) }
                 continue
             }
@@ -104,9 +104,9 @@ final class CallDispatcher {
     /// Rethrows a failure, unless it only names the node to which keys have moved.
     private func follow(_ failure: AttemptFailure) throws(AttemptFailure) {
         guard case .answer(.departed(let keys, let target), _) = failure,
-            keys.contains(where: { plan.hints.departures[$0] == nil })
+            keys.contains(where: { plan.departures[$0] == nil })
         else { throw failure }
-        for key in keys { plan.hints.departures[key] = target }
+        for key in keys { plan.departures[key] = target }
     }
 
     // MARK: Keys of several shards
@@ -224,13 +224,10 @@ final class CallDispatcher {
             of: databaseCount
         )
         do throws(LayoutError) {
-            let hints = RetryHints(departures: plan.hints.departures, homes: homes)
+            let hints = RetryHints(departures: plan.departures, homes: homes)
             return try TransactionLayout(request, hints, watches: [:], channel.topology)
         } catch {
-            switch error {
-            case .unowned(let slot): throw .unavailable(reason: "no node serves slot \(slot)")
-            case .refused(let text): throw .final(.refused(text))
-            }
+            throw AttemptFailure(error)
         }
     }
 
@@ -283,8 +280,4 @@ extension TentativeCall {
         if call.version == 3 { options.insert(.usesRESP3) }
         if call.needsMemory { options.insert(.needsMemory) }
     }
-}
-
-extension AttemptFailure {
-    static var unexpectedAnswer: Self { .unavailable(reason: "a node has given an unexpected answer") }
 }

@@ -12,9 +12,9 @@ internal import ApusProtocol
 final class LockPlan {
     private static let wholeShardConflictCount = 8
 
-    var hints = RetryHints()
-    private var conflictCount = 0
-    private var lostMilliseconds: Int64 = 0
+    /// The keys that have left their MIGRATING slot, with its target.
+    var departures: [KeyName: NodeID] = [:]
+    private var locksKnownKeys = false
     private var needsWholeShards = false
     /// Whether a call has needed all keys of all shards.
     var coversCluster = false
@@ -26,29 +26,30 @@ final class LockPlan {
         if keys.count >= 1024, keys.count == keys.capacity { removeDuplicates() }
     }
 
-    /// A long script has no time for many attempts, so its lost time counts, too.
-    func noteConflict(afterMilliseconds runTime: Int64, of patience: Int64) {
-        conflictCount += 1
-        lostMilliseconds += runTime
+    /// Prepares the next attempt. A long script has no time for many, so its lost time counts, too.
+    func adopt(_ hints: RetryHints, patienceMilliseconds: Int64) {
+        departures = hints.departures
+        locksKnownKeys = hints.conflictCount > 0
         needsWholeShards =
-            conflictCount >= Self.wholeShardConflictCount || conflictCount > 1 && lostMilliseconds > patience / 10
+            hints.conflictCount >= Self.wholeShardConflictCount
+            || hints.conflictCount > 1 && hints.lostMilliseconds > patienceMilliseconds / 10
     }
 
     /// Returns the node of a key, and whether a move has brought the key there before its slot.
     func place(of key: KeyName, _ channel: StepChannel) throws(AttemptFailure) -> (node: NodeID, isImport: Bool) {
-        if !hints.departures.isEmpty, let target = hints.departures[key] { return (target, true) }
+        if !departures.isEmpty, let target = departures[key] { return (target, true) }
         return (try channel.owner(of: key.slot), false)
     }
 
     /// Locks the watched keys, and after a conflict also the declared and learnt ones.
     func takeLocks(for request: TransactionRequest, _ channel: StepChannel) throws(AttemptFailure) {
         guard let watches = channel.transport.watches else { throw .final(.brokenWatch) }
-        guard conflictCount > 0 || !watches.isEmpty else { return }
+        guard locksKnownKeys || !watches.isEmpty else { return }
         var calls: [NodeID: (slot: Int?, call: TentativeCall)] = [:]
         for (slot, node) in watches.sorted(by: { $0.key < $1.key }) {
             calls[node, default: (slot, TentativeCall())].call.subtransaction.isWatched = true
         }
-        if conflictCount > 0 {
+        if locksKnownKeys {
             keys += request.declaredKeys
             removeDuplicates()
             for key in keys {
@@ -64,7 +65,7 @@ final class LockPlan {
                 calls[node, default: (nil, TentativeCall())].call.subtransaction.expectedSlots = shard.slots
             }
         }
-        for node in calls.keys.sorted() { try channel.requireLink(to: node) }
+        for node in calls.keys.sorted() { try channel.transport.requireLink(to: node) }
         for (node, var part) in calls.sorted(by: { $0.key < $1.key }) {
             part.call.options = .waits
             _ = try channel.call([(node, part.slot, part.call)])

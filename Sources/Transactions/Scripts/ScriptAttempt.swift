@@ -4,58 +4,137 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusScripting
+
+/// The state that all attempts of an interactive request share. Thread: the worker's.
+final class ScriptState {
+    let request: TransactionRequest
+    let session: Session
+    let shard: ShardAccess
+    let context: CoordinatorContext
+    let plan = LockPlan()
+    /// Whether a full server would refuse the whole request.
+    let needsMemory: Bool
+    /// The replies of commands that must not run again, by their indices.
+    fileprivate var lastingReplies: [Int: [UInt8]] = [:]
+
+    init(_ request: TransactionRequest, for session: Session, _ shard: ShardAccess, _ context: CoordinatorContext) {
+        self.request = request
+        self.session = session
+        self.shard = shard
+        self.context = context
+        needsMemory = request.commands.contains { shard.flags(of: $0.command, $0.words.arguments).contains(.denyoom) }
+    }
+}
 
 /// Thread: the worker's.
-final class ScriptAttempt {
-    /// The facts that all attempts of a request share.
-    struct Setting {
-        let request: TransactionRequest
-        let session: Session
-        let shard: ShardAccess
-        let context: CoordinatorContext
-        let plan = LockPlan()
-        /// Whether a full server would refuse the whole request.
-        let needsMemory: Bool
-        /// Whether an earlier attempt has met a full shard.
-        var isOutOfMemory = false
-    }
-
-    let channel: StepChannel
-    /// The reply of each command so far; nil for one that runs after the commit.
-    private(set) var replies: [[UInt8]?] = []
-    /// The replies of commands that must not run again, by their indices.
-    private(set) var lastingReplies: [Int: [UInt8]]
-    /// Whether a home has been asked to decide.
-    private(set) var isDeciding = false
-    /// When it has got its first locks, in steady milliseconds.
-    private(set) var start: Int64?
-    private(set) var hasEmptiedIndexes = false
-    private let setting: Setting
+final class ScriptAttempt: Attempt {
+    /// Whether an earlier attempt has met a full shard.
+    let isOutOfMemory: Bool
+    private let state: ScriptState
+    private let fiber: Fiber
+    private let channel: StepChannel
     private let dispatcher: CallDispatcher
     private let output = ReplyBuffer(capacity: 256)
+    /// The reply of each command so far; nil for one that runs after the commit.
+    private var replies: [[UInt8]?] = []
+    private var commit: TwoPhaseCommit<ScriptProposal>?
+    /// When it has got its first locks, in steady milliseconds.
+    private var start: Int64?
+    private var hasEmptiedIndexes = false
     /// Why the running script was ended.
     private var failure: AttemptFailure?
+    /// Set by the fiber at its end.
+    private var result: Result<TransactionOutcome, AttemptFailure>?
 
-    init(_ setting: Setting, _ channel: StepChannel, lastingReplies: [Int: [UInt8]]) {
-        self.setting = setting
-        self.channel = channel
-        self.lastingReplies = lastingReplies
-        let (databaseCount, copyByteLimit) = (setting.request.databaseCount, setting.context.copyByteLimit)
-        dispatcher = CallDispatcher(channel, setting.plan, databaseCount: databaseCount, copyByteLimit: copyByteLimit)
-        output.version = setting.session.version
+    init(_ state: ScriptState, _ policy: RetryPolicy, _ transport: any TransactionTransport) throws(AttemptFailure) {
+        let context = state.context
+        guard let fiber = context.scripts.takeFiber() else {
+            throw .unavailable(reason: "too many scripts wait for other shards")
+        }
+        self.state = state
+        self.fiber = fiber
+        isOutOfMemory = policy.hints.isOutOfMemory
+        state.plan.adopt(policy.hints, patienceMilliseconds: context.patienceMilliseconds)
+        channel = StepChannel(
+            context.nextID(),
+            transport,
+            on: fiber,
+            time: state.shard.unixMicroseconds,
+            deadline: policy.deadline,
+            timeoutMilliseconds: policy.hints.stepTimeoutMilliseconds
+        )
+        dispatcher = CallDispatcher(
+            channel,
+            state.plan,
+            databaseCount: state.request.databaseCount,
+            copyByteLimit: context.copyByteLimit
+        )
+        output.version = state.session.version
+        fiber.prepare { [unowned self] in result = Result(catching: runOrAbort) }
     }
 
-    /// The only shard that the calls have needed, or none; nil if they have needed more.
-    var soleShards: [NodeID]? {
-        dispatcher.hasUsedKeyspace || channel.shards.count > 1 ? nil : channel.shards.map(\.node)
+    var isPreparing: Bool { commit?.isPreparing ?? true }
+    var workMilliseconds: Int64 { start.map { channel.transport.now - $0 } ?? 0 }
+
+    func advance(_ output: ReplyBuffer) throws(AttemptFailure) -> TransactionOutcome? {
+        guard fiber.resume() else { return nil }
+        state.context.scripts.giveBack(fiber)
+        let outcome = try result?.get()
+        if case .done = outcome { conclude(output) }
+        return outcome
     }
 
-    func run() throws(AttemptFailure) -> TransactionOutcome {
-        try setting.plan.takeLocks(for: setting.request, channel)
-        channel.time = setting.shard.unixMicroseconds
+    func cancel() {
+        channel.isCancelled = true
+        let hasEnded = fiber.resume()
+        assert(hasEnded, "a cancelled attempt does not wait")
+        state.context.scripts.giveBack(fiber)
+    }
+
+    /// Writes the replies, and lets the node learn of the scripts.
+    private func conclude(_ output: ReplyBuffer) {
+        let (shard, topology, commands) = (state.shard, channel.topology, state.request.commands)
+        let microseconds = (shard.unixMicroseconds - channel.time) / Int64(max(commands.count, 1))
+        let slots = state.request.declaredKeys.map(\.slot)
+        let (couldStay, first) = (topology.areOnOneShard(slots), topology.owner(of: slots.first ?? topology.homeSlot))
+        let hasStayed = !dispatcher.hasUsedKeyspace && channel.shards.allSatisfy { $0.node == first }
+        for case ((let command, let words), let reply?) in zip(commands, replies) {
+            reply.withBytes(output.append)
+            guard command.flags.contains(.runsScript) else { continue }
+            shard.count(
+                command,
+                words.arguments,
+                of: state.session,
+                microseconds: microseconds,
+                hasFailed: reply.withBytes(\.isError)
+            )
+            if couldStay { shard.noteRun(of: command, words.arguments, hasStayed: hasStayed) }
+        }
+    }
+
+    // MARK: On the fiber
+
+    private func runOrAbort() throws(AttemptFailure) -> TransactionOutcome {
+        do { return try run() } catch {
+            var failure = error
+            if case .answer(.outOfMemory, _) = error, state.needsMemory {
+                failure = .final(.refused(CommandRefusal.outOfMemory.text))
+            }
+            // From its start on, the commit frees the keys.
+            guard commit == nil else { throw failure }
+            if case .final = failure { channel.endBusyState() }
+            Abort(channel.id).send(to: channel.shards.map(\.node), channel.transport)
+            throw failure
+        }
+    }
+
+    private func run() throws(AttemptFailure) -> TransactionOutcome {
+        try state.plan.takeLocks(for: state.request, channel)
+        channel.time = state.shard.unixMicroseconds
         start = channel.transport.now
-        var (database, deferred) = (setting.request.database, [(index: Int, call: ScriptCall)]())
-        for (index, (command, words)) in setting.request.commands.enumerated() {
+        var (database, deferred) = (state.request.database, [(index: Int, call: ScriptCall)]())
+        for (index, (command, words)) in state.request.commands.enumerated() {
             let call = ScriptCall(Statement(command, words, in: database), version: output.version)
             replies.append(try reply(to: call, index: index))
             guard let reply = replies[index] else {
@@ -64,11 +143,8 @@ final class ScriptAttempt {
             }
             database = reply.withBytes(call.statement.database)
         }
-        let writtenNodes: [NodeID]
-        switch try commit() {
-        case .success(let nodes): writtenNodes = nodes
-        case .failure(let loss): return .unknown(reason: loss.reason)
-        }
+        let writtenNodes = try commitEffects()
+        channel.deadline = channel.transport.now + state.context.patienceMilliseconds
         for (index, call) in deferred {
             output.clear()
             do throws(AttemptFailure) {
@@ -81,7 +157,23 @@ final class ScriptAttempt {
             }
             replies[index] = output.unsent.array
         }
-        return .done(database: database, writtenNodes: writtenNodes)
+        return .done(database: database, writtenNodes: writtenNodes, hasEmptiedIndexes: hasEmptiedIndexes)
+    }
+
+    /// Returns the nodes that have changed keys. A participant that has not confirmed keeps its keys locked until
+    /// `Recovery` has committed it, so the replies are true.
+    private func commitEffects() throws(AttemptFailure) -> [NodeID] {
+        try channel.requireScriptSupport()
+        let proposal = ScriptProposal(channel)
+        commit = TwoPhaseCommit(proposal, state.context, channel.transport, until: channel.deadline)
+        while true {
+            if let commitment = try commit?.advance() { return proposal.writes ? commitment.nodes : [] }
+            fiber.suspend()
+            guard !channel.isCancelled else {
+                commit?.cancel()
+                throw .final(.unknown(reason: "the client has left"))
+            }
+        }
     }
 
     // MARK: Commands
@@ -92,16 +184,16 @@ final class ScriptAttempt {
         output.clear()
         if command.flags.contains(.runsScript) {
             try runScript(call.statement)
-        } else if command.traits.contains(.queriesAllShards), setting.request.commands.count == 1 {
+        } else if command.traits.contains(.queriesAllShards), state.request.commands.count == 1 {
             try dispatcher.runOutside(call, mayAskShards: true, output)
         } else if command.canBeUndone || command.needsAllShards || command.traits.contains(.queriesAllShards) {
             try perform(call, output)
         } else {
             // A later script may need the library that this command loads.
             guard command.group == .scripting else { return nil }
-            if let reply = lastingReplies[index] { return reply }
+            if let reply = state.lastingReplies[index] { return reply }
             try dispatcher.runOutside(call, mayAskShards: false, output)
-            lastingReplies[index] = output.unsent.array
+            state.lastingReplies[index] = output.unsent.array
         }
         return output.unsent.array
     }
@@ -109,8 +201,8 @@ final class ScriptAttempt {
     private func perform(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
         var call = call
         call.needsMemory =
-            !setting.isOutOfMemory
-            && (call.needsMemory || setting.needsMemory && call.statement.command.flags.contains(.write))
+            !isOutOfMemory
+            && (call.needsMemory || state.needsMemory && call.statement.command.flags.contains(.write))
         let (mark, traits) = (output.mark, call.statement.command.traits)
         try dispatcher.perform(call, output)
         if call.isInScript, traits.contains(.empties),
@@ -122,9 +214,9 @@ final class ScriptAttempt {
 
     private func runScript(_ statement: Statement) throws(AttemptFailure) {
         let library = try fetchSourceIfMissing(for: statement)
-        let interpreter = setting.context.scripts.takeInterpreter(setting.shard)
-        defer { setting.context.scripts.giveBack(interpreter) }
-        let hasSurvived = interpreter.run(statement, library: library, for: setting.session, through: self, to: output)
+        let interpreter = state.context.scripts.takeInterpreter(state.shard)
+        defer { state.context.scripts.giveBack(interpreter) }
+        let hasSurvived = interpreter.run(statement, library: library, for: state.session, through: self, to: output)
         if let failure { throw failure }
         guard !hasSurvived else { return }
         throw .final(.refused(output.unsent.isError ? output.unsent.headLine.text : ScriptInterpreter.killedText))
@@ -134,7 +226,7 @@ final class ScriptAttempt {
     private func fetchSourceIfMissing(for statement: Statement) throws(AttemptFailure) -> [UInt8]? {
         let (command, arguments) = (statement.command, statement.words.arguments)
         guard case .script(let naming) = command.scope, naming != .source,
-            setting.shard.source(for: command, arguments) == nil
+            state.shard.source(for: command, arguments) == nil
         else { return nil }
         let slot = command.allKeyPositions(in: arguments).first.map { hashSlot(of: arguments[$0]) }
         let owner = try channel.owner(of: slot ?? channel.topology.homeSlot)
@@ -142,82 +234,12 @@ final class ScriptAttempt {
         guard !replies.isEmpty else { return nil }
         let source = replies.withBytes { $0.body.string.array }
         guard naming == .digest else { return source }
-        setting.shard.remember(script: source)
+        state.shard.remember(script: source)
         return nil
-    }
-
-    // MARK: The commit
-
-    /// The home may or may not have decided.
-    private struct LostDecision: Error { let reason: String }
-
-    /// Returns the nodes that have changed keys.
-    private func commit() throws(AttemptFailure) -> Result<[NodeID], LostDecision> {
-        let shards = channel.shards.filter { $0.callCount > 0 }
-        let (affected, writes) = (
-            shards.filter { $0.hasChanges || $0.hasMessages }, shards.contains(where: \.hasChanges)
-        )
-        // The entry node's own shard saves a round trip as a participant, which gets two steps.
-        let primaries = affected.filter { channel.topology.isPrimary($0.node) }
-        let home = (primaries.first { $0.node != channel.topology.map.ownID } ?? primaries.first ?? affected.first)?
-            .node
-        let participants = affected.filter { $0.node != home }
-        var term: HomeTerm?
-        if let home, writes, !participants.isEmpty { term = try self.term(of: home) }
-        let voters = shards.filter { $0.node != home }
-        let steps = voters.map { ($0.node, channel.step(.vote(name(of: $0), homeSlot: term?.homeSlot), for: $0.node)) }
-        for (voter, reply) in zip(voters, try channel.exchange(steps)) {
-            guard case .done = reply.answer else { throw .answer(reply.answer, from: voter.node) }
-        }
-        guard let home else { return .success([]) }
-        try channel.requireLink(to: home)
-        // Only the transport gives up on a home that has the decision in its hands.
-        (isDeciding, channel.deadline) = (true, .max)
-        channel.transport.send(channel.step(.decide(term, participants: participants.map(name)), for: home), to: home)
-        switch (try? channel.receive(from: home)) ?? .lost(reason: "the client has left") {
-        case .answer(.decided(let decision), _):
-            let nodes = complete(decision, on: participants.map(\.node), home: term == nil ? nil : home)
-            return .success(writes ? [home] + nodes : [])
-        case .answer(let answer, _): throw .answer(answer, from: home)
-        case .lost(let reason):
-            for shard in shards { channel.transport.disconnect(on: shard.node) }
-            return .failure(LostDecision(reason: reason))
-        }
-    }
-
-    private func name(of shard: StepChannel.Shard) -> ParticipantID {
-        let topology = channel.topology
-        let slot = shard.slot ?? topology.shards.first { topology.owner(of: $0.firstSlot) == shard.node }?.firstSlot
-        return ParticipantID(part: channel.shards.firstIndex { $0.node == shard.node } ?? 0, slot: slot ?? 0)
-    }
-
-    private func term(of home: NodeID) throws(AttemptFailure) -> HomeTerm {
-        if let term = setting.context.terms[home] { return term }
-        let answer = try channel.exchange([(home, .greet)])[0].answer
-        guard case .term(let term) = answer else { throw .answer(answer, from: home) }
-        setting.context.terms[home] = term
-        return term
-    }
-
-    /// Commits the participants, or leaves that to `Recovery`. Their keys stay locked until then, so the replies are true.
-    private func complete(_ decision: CommitDecision, on participants: [NodeID], home: NodeID?) -> [NodeID] {
-        let transport = channel.transport
-        var phase = CommitPhase(decision, voters: participants)
-        channel.deadline = transport.now + setting.context.patienceMilliseconds
-        while !phase.advance(transport) {
-            guard (try? channel.suspend()) != nil else {
-                phase.disconnect(transport)
-                return participants
-            }
-        }
-        if let home { transport.send(.forget(decision.id, isAnswered: false), to: home) }
-        return phase.nodes
     }
 }
 
 extension ScriptAttempt: ScriptCallRouter {
-    var isOutOfMemory: Bool { setting.isOutOfMemory }
-
     func perform(_ call: ScriptCall, replyingTo reply: ReplyBuffer) -> Bool {
         do throws(AttemptFailure) { try perform(call, reply) } catch { failure = error }
         return failure == nil

@@ -4,15 +4,6 @@ internal import ApusCluster
 internal import ApusProtocol
 internal import ApusScripting
 
-/// Ends an attempt that has changed nothing.
-enum AttemptFailure: Error {
-    /// The coordinator decides by the answer whether to try again.
-    case answer(StepAnswer, from: NodeID)
-    /// A node cannot be asked now.
-    case unavailable(reason: String)
-    case final(TransactionOutcome)
-}
-
 /// Thread: the worker's, on the fiber.
 final class StepChannel {
     /// A node that has got a call, and so may have locks.
@@ -124,8 +115,11 @@ final class StepChannel {
     /// Sends steps to different nodes, and waits for all answers.
     ///
     /// - Parameter renewsLocks: false if the wait may be one for a pause or a lock, which must not spread.
-    func exchange(_ steps: [(node: NodeID, step: Step)], renewsLocks: Bool = false) throws(AttemptFailure) -> [Reply] {
-        for (node, _) in steps { try requireLink(to: node) }
+    private func exchange(_ steps: [(node: NodeID, step: Step)], renewsLocks: Bool = false) throws(AttemptFailure)
+        -> [Reply]
+    {
+        try requireScriptSupport()
+        for (node, _) in steps { try transport.requireLink(to: node) }
         for (node, step) in steps { transport.send(step, to: node) }
         var (replies, loss) = ([Reply](), String?.none)
         for (node, _) in steps {
@@ -138,15 +132,13 @@ final class StepChannel {
         return replies
     }
 
-    func requireLink(to node: NodeID) throws(AttemptFailure) {
+    func requireScriptSupport() throws(AttemptFailure) {
         guard topology.map.supports(.scriptsAcrossShards) else {
             throw .unavailable(reason: "a member has an older version")
         }
-        guard let obstacle = transport.obstacle(to: node) else { return }
-        throw obstacle.isFinal ? .final(.unreachable(reason: obstacle.reason)) : .unavailable(reason: obstacle.reason)
     }
 
-    func receive(from node: NodeID, renewsLocks: Bool = false) throws(AttemptFailure) -> StepResult {
+    private func receive(from node: NodeID, renewsLocks: Bool) throws(AttemptFailure) -> StepResult {
         while true {
             if let result = transport.receive(from: node) { return result }
             if renewsLocks {
@@ -165,7 +157,7 @@ final class StepChannel {
     }
 
     /// Returns after the next event of the transport.
-    func suspend() throws(AttemptFailure) {
+    private func suspend() throws(AttemptFailure) {
         if !isCancelled, transport.now < deadline {
             transport.wake(at: deadline)
             fiber.suspend()
@@ -186,15 +178,12 @@ final class StepChannel {
         for index in shards.indices { renewLocks(of: index) }
     }
 
-    /// Frees the keys. The home has not decided, and never will.
-    func abort() { for shard in shards { transport.send(.abort(id, isAnswered: false), to: shard.node) } }
-
-    /// Like `abort`, but waits a moment for the shards of a slow script, so that its client's next command gets no BUSY.
-    /// No step may follow.
+    /// Aborts a slow script, and waits a moment for its shards, so that its client's next command gets no BUSY. No other
+    /// step may follow.
     func endBusyState() {
         guard busyText != nil, !isCancelled else { return }
         deadline = transport.now + renewalMilliseconds
-        _ = try? exchange(shards.map { ($0.node, .abort(id, isAnswered: true)) })
+        _ = try? exchange(shards.map { ($0.node, Abort(id).confirmedStep) })
     }
 
     private var renewalMilliseconds: Int64 { Int64(timeoutMilliseconds / 4) }

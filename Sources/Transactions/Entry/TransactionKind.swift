@@ -1,0 +1,50 @@
+// Chooses how the shards learn the keys of a transaction.
+
+package import ApusCluster
+package import ApusCommands
+internal import ApusEngine
+package import ApusProtocol
+
+package enum TransactionKind: Equatable, Sendable {
+    /// The commands name all their keys, and each shard gets its part at once.
+    case declared
+    /// The entry node runs the commands, and takes each call to the owner of its keys (docs/internals/scripts.md).
+    case interactive
+    /// It would be interactive, but a member of 1.1 lacks that. It runs at the home, on copies of its declared keys.
+    case onCopies
+
+    /// - Parameter isQueued: whether the commands are those of a MULTI.
+    package init(
+        of commands: some Collection<(command: Command, arguments: Arguments)>,
+        isQueued: Bool,
+        under map: SlotMap
+    ) {
+        // Consumers repeat such commands while their queues are empty. Run as a script, they then write no log.
+        let onlyPop = isQueued && commands.allSatisfy { $0.command.pops }
+        // DBSIZE and KEYS must not see the copies of another command.
+        let listsCopies =
+            commands.contains { $0.command.needsAllShards && $0.command.flags.contains(.readonly) }
+            && commands.contains { $0.command.allKeyPositions(in: $0.arguments).count > 1 }
+        let isInteractive =
+            onlyPop || listsCopies || commands.contains { $0.command.findsKeysWhileRunning($0.arguments) }
+        self = !isInteractive ? .declared : map.supports(.scriptsAcrossShards) ? .interactive : .onCopies
+    }
+
+    init(of request: TransactionRequest, under map: SlotMap) {
+        self.init(
+            of: request.commands.lazy.map { ($0.command, $0.words.arguments) },
+            isQueued: request.isQueued,
+            under: map
+        )
+    }
+}
+
+extension Command {
+    fileprivate var pops: Bool { canBeUndone && keys.first?.access.isSuperset(of: [.access, .delete]) == true }
+
+    /// Whether a call uses keys that it does not name, or depends on what other shards answer.
+    fileprivate func findsKeysWhileRunning(_ arguments: Arguments) -> Bool {
+        flags.contains(.runsScript) || traits.contains(.queriesAllShards) || routing == .cursor
+            || reachesOtherSlots(arguments) || reachesBeyondKeys(arguments) || groupProbe(for: arguments) != nil
+    }
+}
