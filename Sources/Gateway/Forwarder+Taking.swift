@@ -1,4 +1,4 @@
-// Turns the next requests of a client into a job, by the routing that their commands declare.
+// Turns the next requests of a client into a job, by their `ExecutionPlan`.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -41,44 +41,37 @@ extension Forwarder {
         expectsForwarding = false
         var parser = RequestReader(input, for: session, gateway)
         guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
-        let (gateway, session) = (gateway, session)
-        let (executor, topology) = (gateway.executor, gateway.topology)
-        guard isAdmitted || !router.mayRunHere(first.command, first.arguments) else { return nil }
+        let (gateway, session, facts) = (gateway, session, ClientFacts(self))
         let isUndone = router.takeUndone()
         watches.releaseIfEnded(by: router)
-        let refusal = Gateway.refusal(under: topology.map)
-        let isAcrossShards = gateway.isAcrossShards(first.command, first.arguments)
-        if isUndone || refusal != nil || isAcrossShards || !first.command.fitsBatch {
+        var plan = ExecutionPlan(
+            first.command,
+            first.arguments,
+            after: isUndone ? .undone : isAdmitted ? .notHere : .none,
+            facts
+        )
+        if case .here = plan { return nil }
+        if let refusal = Gateway.refusal(under: gateway.topology.map) { plan = .refuse(error: refusal) }
+        guard plan.fitsBatch, !first.command.runsTransaction else {
             counted = ForwardedCommand(first, of: session, shard, isUndone: isUndone)
+            return begin(makeJob(plan, for: first), for: first)
         }
-        if let refusal {
-            if first.command.runsTransaction { executor.endTransaction(session) }
-            return begin(FixedReply(error: refusal), for: first)
-        }
-        if isUndone, first.command.runsTransaction {
-            return begin(TransactionJob.make(self, isUndone: true), for: first)
-        }
-        if isUndone || isAcrossShards {
-            expectsForwarding = true
-            if first.command.traits.contains(.movesElements) { return begin(BlockingJob(first, self), for: first) }
-            return begin(CrossShardJob(first.command, OwnedArguments(copying: first.arguments), self), for: first)
-        }
-        guard first.command.fitsBatch else { return beginSingle(first) }
 
         let batch = gateway.takeBatch()
         batch.kind = .pipeline
         var request = first
         while true {
             if request.command.flags.contains(.runsScript), case .script(.source) = request.command.scope {
-                executor.rememberScript(request.arguments[1])
+                gateway.executor.rememberScript(request.arguments[1])
             }
-            batch.plan.add(request, gateway)
+            batch.plan.add(request, isSplittable: plan == .split, gateway)
             if shard.isMonitored { shard.show(forwarded: request.command, request.arguments, of: session) }
             guard request.end < input.count, shard.mayForward(for: session),
                 batchLimit.allowsMore(after: batch.plan.commandCount, byteCount: request.end),
-                let next = parser.next(), next.command.fitsBatch, mayForward(next),
-                !gateway.isAcrossShards(next.command, next.arguments)
+                let next = parser.next(), mayForward(next)
             else { break }
+            plan = ExecutionPlan(next.command, next.arguments, after: .notHere, facts)
+            guard plan.fitsBatch else { break }
             request = next
         }
         session.lastCommand = request.command
@@ -92,18 +85,28 @@ extension Forwarder {
         ShardAccess(gateway.executor).mayForward(request.command, request.arguments, of: session)
     }
 
-    private func beginSingle(_ request: ParsedRequest) -> Int {
-        let job: any GatewayJob
-        switch request.command.routing {
-        case .transaction: job = TransactionJob.make(self)
-        case .watch: job = WatchJob(request, self)
-        case .cursor: job = ScanJob(request, self)
-        case .information: job = InfoJob(request)
-        case .shards(let merge): job = Broadcast(request, to: .shards, merge)
-        case .nodes(let merge): job = Broadcast(request, to: .members, merge)
-        case .firstReady, .allReady, .together, .split, .local, .subscription: job = BlockingJob(request, self)
+    /// Returns the job for a request that shares no batch with others.
+    private func makeJob(_ plan: ExecutionPlan, for request: ParsedRequest) -> any GatewayJob {
+        if request.command.runsTransaction, let transaction = session.transaction {
+            gateway.executor.endTransaction(session)
+            return TransactionJob.make(plan, for: transaction, self)
         }
-        return begin(job, for: request)
+        switch plan {
+        case .transaction:
+            expectsForwarding = true
+            return CrossShardJob(request.command, OwnedArguments(copying: request.arguments), self)
+        case .moveElement:
+            expectsForwarding = true
+            return BlockingJob(request, self)
+        case .poll: return BlockingJob(request, self)
+        case .watch: return WatchJob(request, self)
+        case .scan: return ScanJob(request, self)
+        case .information: return InfoJob(request)
+        case .shards(let merge): return Broadcast(request, to: .shards, merge)
+        case .members(let merge): return Broadcast(request, to: .members, merge)
+        case .refuse(let error): return FixedReply(error: error)
+        case .here, .forward, .split, .readRound: preconditionFailure("the plan has no job of its own")
+        }
     }
 
     private func begin(_ job: any GatewayJob, for request: ParsedRequest) -> Int {
@@ -167,16 +170,6 @@ private struct RequestReader {
 
 extension Session {
     var commandNumber: UInt32 { UInt32(truncatingIfNeeded: commandCount) }
-}
-
-extension Command {
-    /// Whether the command can share a `Batch` with others.
-    fileprivate var fitsBatch: Bool {
-        switch routing {
-        case .together, .split: !flags.contains(.blocking)
-        default: false
-        }
-    }
 }
 
 /// Chooses how many requests of a pipeline are forwarded together. A reply stays in memory until those before it have

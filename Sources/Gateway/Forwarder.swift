@@ -47,7 +47,7 @@ package final class Forwarder {
     @safe unowned(unsafe) let gateway: Gateway
     /// Set if it serves the node itself, and its session is no client.
     private let ownProfile: ClientProfile?
-    let router: EntryRouter
+    let router = EntryRouter()
     var watches = RemoteWatches()
     var batchLimit = BatchLimit()
     var readWindow = ReadWindow()
@@ -92,7 +92,6 @@ package final class Forwarder {
         self.session = session
         self.gateway = gateway
         ownProfile = profile
-        router = EntryRouter(session, ShardAccess(gateway.executor))
         router.client = self
     }
 

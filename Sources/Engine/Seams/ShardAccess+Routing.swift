@@ -6,17 +6,6 @@ internal import ApusKeyspace
 package import ApusProtocol
 
 extension ShardAccess {
-    /// Whether a call names keys, and this node serves all of them without further checks.
-    package func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
-        guard let slotMap else { return false }
-        var (hasKeys, servesAll) = (false, true)
-        command.forEachKey(in: arguments) { index in
-            hasKeys = true
-            servesAll = servesAll && slotMap.servesHere(hashSlot(of: arguments[index]))
-        }
-        return hasKeys && servesAll
-    }
-
     /// Returns the slot of each key of a command. For EXEC, these are the keys of all queued commands.
     package func slots(of command: Command, _ arguments: Arguments, _ session: Session) -> [Int] {
         executor.routing.routedKeys(of: command, arguments, session).map(\.key.slot)
@@ -47,5 +36,17 @@ extension ShardAccess {
         if executor.call.mustHandleWaits { executor.serveReady() }
         if command.runsTransaction { executor.endTransaction(session) }
         if !showsData { executor.noteReplyWithoutData(to: command) }
+    }
+}
+
+extension SlotMap {
+    /// Whether a call names keys, and this node serves all of them without further checks.
+    package func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
+        var (hasKeys, servesAll) = (false, true)
+        command.forEachKey(in: arguments) { index in
+            hasKeys = true
+            servesAll = servesAll && servesHere(hashSlot(of: arguments[index]))
+        }
+        return hasKeys && servesAll
     }
 }

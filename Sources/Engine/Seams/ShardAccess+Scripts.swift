@@ -1,6 +1,5 @@
 // Lets the entry node find, route and count scripts across shards.
 
-package import ApusCluster
 package import ApusCommands
 package import ApusProtocol
 internal import Synchronization
@@ -17,30 +16,8 @@ extension ShardAccess {
         TentativeRun.suits(work.session, work.command.runsTransaction ? work.session.transaction : nil, on: executor)
     }
 
-    /// Whether a call needs keys of other shards than those that it names, or has needed them lately.
-    @inline(__always)
-    package func expectsOtherShards(_ command: Command, _ arguments: Arguments, under map: @autoclosure () -> SlotMap?)
-        -> Bool
-    {
-        let does =
-            command.flags.contains(.runsScript)
-            ? hasCrossedShards(command, arguments) : command.reachesOtherSlots(arguments)
-        return does && map()?.sendsScriptsAcrossShards == true
-    }
-
-    /// The same for a MULTI. One shard could not undo all commands beside a script, and has only a part of an index.
-    package func expectsOtherShards(_ transaction: Transaction, under map: SlotMap?) -> Bool {
-        guard map?.sendsScriptsAcrossShards == true else { return false }
-        let hasScripts = transaction.flags.contains(.runsScript)
-        return transaction.queued.contains { queued in
-            let command = queued.command
-            return command.traits.contains(.queriesAllShards)
-                || expectsOtherShards(command, queued.arguments.arguments, under: map)
-                || hasScripts && command.keys.isEmpty && !command.canBeUndone
-        }
-    }
-
-    private func hasCrossedShards(_ command: Command, _ arguments: Arguments) -> Bool {
+    /// Whether a script has lately needed other shards than that of its declared keys.
+    package func hasCrossedShards(_ command: Command, _ arguments: Arguments) -> Bool {
         executor.core.scripts.hasCrossedShards.load(ordering: .relaxed)
             && executor.script(of: command, arguments)?.program.crossShardRunCount.load(ordering: .relaxed) ?? 0 > 0
     }

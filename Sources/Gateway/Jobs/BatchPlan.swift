@@ -102,7 +102,8 @@ struct BatchPlan {
 
     // MARK: Adding
 
-    mutating func add(_ request: ParsedRequest, _ gateway: Gateway) {
+    /// - Parameter isSplittable: whether each shard may run the command for its own keys.
+    mutating func add(_ request: ParsedRequest, isSplittable: Bool, _ gateway: Gateway) {
         let (command, arguments) = (request.command, request.arguments)
         let (range, writes) = (append(request.bytes), command.mayChangeAnything)
         let isStrictRead = isStrict && command.isPlainRead
@@ -121,7 +122,6 @@ struct BatchPlan {
         parts.append(
             Part(operation: operations.count, request: range, slot: slot, keys: start..<keys.count, writes: writes)
         )
-        let isSplittable = gateway.splits(command, arguments)
         operations.append(
             Operation(
                 command: command,

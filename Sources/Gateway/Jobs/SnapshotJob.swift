@@ -12,16 +12,8 @@ final class SnapshotJob: GatewayJob {
     private let deadline: Int64
     private var successor: (any GatewayJob)?
 
-    /// Returns nil for any other transaction.
-    init?(_ transaction: Transaction, _ client: Forwarder) {
-        let gateway = client.gateway
-        func fits(_ command: Command, _ arguments: Arguments) -> Bool {
-            command.isPlainRead && command.routing.isByKeys && !command.allKeyPositions(in: arguments).isEmpty
-                && !gateway.isAcrossShards(command, arguments)
-        }
-        guard client.watches.streams.isEmpty,
-            transaction.queued.allSatisfy({ fits($0.command, $0.arguments.arguments) })
-        else { return nil }
+    init(_ transaction: Transaction, _ client: Forwarder) {
+        let (gateway, facts) = (client.gateway, ClientFacts(client))
         self.transaction = transaction
         batch = gateway.takeBatch()
         deadline = gateway.now + Int64(KeyAges.horizonMicroseconds / 1000)
@@ -29,7 +21,8 @@ final class SnapshotJob: GatewayJob {
         for queued in transaction.queued {
             let arguments = queued.arguments.arguments
             Request(words: arguments.arrays).encoded.withBytes {
-                batch.plan.add(ParsedRequest(command: queued.command, arguments: arguments, bytes: $0, end: 0), gateway)
+                let request = ParsedRequest(command: queued.command, arguments: arguments, bytes: $0, end: 0)
+                batch.plan.add(request, isSplittable: facts.splits(queued.command, arguments), gateway)
             }
         }
     }

@@ -39,7 +39,7 @@ final class WatchJob: GatewayJob {
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
         batch = client.gateway.takeBatch()
-        batch.plan.add(request, client.gateway)
+        batch.plan.add(request, isSplittable: true, client.gateway)
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
@@ -56,8 +56,6 @@ final class WatchJob: GatewayJob {
 }
 
 final class TransactionJob: GatewayJob {
-    static let abortText = "EXECABORT Transaction discarded because of"
-
     private let transaction: Transaction
     private let batch: Batch
     /// Takes over if the keys end up on several nodes.
@@ -65,48 +63,19 @@ final class TransactionJob: GatewayJob {
     /// The queued SELECT commands.
     private var selections: [(index: Int, database: Int)] = []
 
-    /// Ends the client's transaction, and returns the job that answers its EXEC.
-    ///
-    /// - Parameter isUndone: whether a script of it has needed another shard than this node's.
-    static func make(_ client: Forwarder, isUndone: Bool = false) -> any GatewayJob {
-        let (session, gateway) = (client.session, client.gateway)
-        guard let transaction = session.transaction else { return FixedReply(error: "ERR EXEC without MULTI") }
-        gateway.executor.endTransaction(session)
-        guard !transaction.isAborted else { return FixedReply(error: abortText + " previous errors.") }
-        guard !client.watches.areBroken(gateway.topology) else { return FixedReply { $0.nullArray() } }
+    /// Returns the job that answers an EXEC.
+    static func make(_ plan: ExecutionPlan, for transaction: Transaction, _ client: Forwarder) -> any GatewayJob {
+        if case .refuse(let error) = plan { return FixedReply(error: error) }
+        guard !client.watches.areBroken(client.gateway.topology) else { return FixedReply { $0.nullArray() } }
+        switch plan {
+        case .forward: return TransactionJob(transaction, client)
+        case .readRound: return SnapshotJob(transaction, client)
+        default: return CrossShardJob(transaction, client)
+        }
+    }
+
+    private init(_ transaction: Transaction, _ client: Forwarder) {
         var slots = Set(client.watches.streams.keys)
-        for queued in transaction.queued {
-            let (command, arguments) = (queued.command, queued.arguments.arguments)
-            if command.group == .connection && command.flags.contains(.noscript) || command.routing == .subscription {
-                return refusal(of: command, "The gateway cannot forward", "with a transaction")
-            }
-            command.forEachKey(in: arguments) { slots.insert(hashSlot(of: arguments[$0])) }
-        }
-        let needsAll = gateway.topology.shards.count > 1 && transaction.queued.contains(where: \.command.needsAllShards)
-        let findsKeys =
-            isUndone || ShardAccess(gateway.executor).expectsOtherShards(transaction, under: gateway.topology.map)
-        guard !needsAll, !findsKeys, gateway.topology.areOnOneShard(slots) else {
-            return SnapshotJob(transaction, client) ?? makeAcrossShards(transaction, client)
-        }
-        return TransactionJob(transaction, slots: slots.isEmpty ? [gateway.topology.homeSlot] : slots.sorted(), client)
-    }
-
-    private static func makeAcrossShards(_ transaction: Transaction, _ client: Forwarder) -> any GatewayJob {
-        // Only tentative calls can follow a cursor. The others would wait for a thread in the middle of the transaction.
-        let obstacle = transaction.queued.lazy.map(\.command).first { command in
-            command.routing == .cursor && !client.gateway.topology.map.supports(.scriptsAcrossShards)
-                || command.traits.contains(.migratesKeys)
-                || command.needsAllShards && command.flags.isDisjoint(with: [.write, .readonly])
-        }
-        return obstacle.map { refusal(of: $0, "The gateway cannot run", "in a transaction on several shards") }
-            ?? CrossShardJob(transaction, client)
-    }
-
-    private static func refusal(of command: Command, _ before: String, _ after: String) -> any GatewayJob {
-        FixedReply(error: "\(abortText): \(before) \(command.name.uppercased()) \(after). Send it outside of MULTI")
-    }
-
-    private init(_ transaction: Transaction, slots: [Int], _ client: Forwarder) {
         let requests = ReplyBuffer(capacity: 256)
         self.transaction = transaction
         batch = client.gateway.takeBatch()
@@ -114,6 +83,7 @@ final class TransactionJob: GatewayJob {
         requests.append("*1\r\n$5\r\nMULTI\r\n")
         for (index, queued) in transaction.queued.enumerated() {
             let arguments = queued.arguments.arguments
+            queued.command.forEachKey(in: arguments) { slots.insert(hashSlot(of: arguments[$0])) }
             requests.array(arguments.count)
             for position in 0..<arguments.count { requests.bulk(arguments[position]) }
             for source in client.gateway.scripts(for: queued.command, arguments) where !batch.scripts.contains(source) {
@@ -129,7 +99,7 @@ final class TransactionJob: GatewayJob {
             requests.unsent,
             count: transaction.queued.count + 2,
             as: TransactionCommands.exec,
-            slots: slots,
+            slots: slots.isEmpty ? [client.gateway.topology.homeSlot] : slots.sorted(),
             writes: writes
         )
     }
@@ -139,12 +109,13 @@ final class TransactionJob: GatewayJob {
         guard batch.exchangeParts(client) else { return false }
         guard !batch.spansShards else {
             batch.end(client)
-            successor = Self.makeAcrossShards(transaction, client)
+            let plan = ExecutionPlan(acrossShards: transaction, under: client.gateway.topology.map)
+            successor = Self.make(plan, for: transaction, client)
             return advance(client, reply)
         }
         if let (answer, stream) = batch.answer(to: batch.plan.parts[0]) {
             if answer.isError, let error = batch.leadingError {
-                reply.error("\(Self.abortText): \(error)")
+                reply.error("\(ExecutionPlan.abortText): \(error)")
                 return true
             }
             if !selections.isEmpty, !answer.isError {

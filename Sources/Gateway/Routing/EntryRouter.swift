@@ -12,44 +12,12 @@ final class EntryRouter: SessionRouter {
     /// Whether the executor has undone the next request.
     private var isUndone = false
 
-    @safe private unowned(unsafe) let session: Session
-    private let shard: ShardAccess
     /// It owns the router.
     @safe unowned(unsafe) var client: Forwarder?
 
-    init(_ session: Session, _ shard: ShardAccess) {
-        self.session = session
-        self.shard = shard
-    }
-
     func mayRunHere(_ command: Command, _ arguments: Arguments) -> Bool {
-        // A remote session can fail a write that lacks its quorum, and repeat a read. A client would lose its
-        // connection.
-        func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
-            // It can also send a transaction again whose script has met a refusal.
-            let mayBeRefused = command.flags.contains(.runsScript) && shard.refusalOfWrites(for: session) != nil
-            return !shard.hasWriteQuorum && !session.cachesKeys && !mayBeRefused
-                && shard.servesKeys(of: command, arguments)
-                && !shard.expectsOtherShards(command, arguments, under: shard.slotMap)
-        }
-        switch command.routing {
-        case .local, .subscription: return true
-        case .information: return client?.gateway.showsCluster == true
-        case .watch: return session.transaction != nil  // It gets an error.
-        case .transaction:
-            guard let transaction = session.transaction else { return true }
-            return !watchesElsewhere && !transaction.isAborted
-                && !shard.expectsOtherShards(transaction, under: shard.slotMap)
-                && transaction.queued.allSatisfy { queued in
-                    let (command, routing) = (queued.command, queued.command.routing)
-                    return routing.isByKeys
-                        ? servesKeys(of: command, queued.arguments.arguments)
-                        : !routing.needsOwner && routing != .subscription
-                }
-        // A wait must go on when its slot moves.
-        case let routing:
-            return routing.isByKeys && !command.flags.contains(.blocking) && servesKeys(of: command, arguments)
-        }
+        guard let client, case .here = ExecutionPlan(command, arguments, ClientFacts(client)) else { return false }
+        return true
     }
 
     func retries(_ command: Command, after refusal: CommandRefusal) -> Bool {

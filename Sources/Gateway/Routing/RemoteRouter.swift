@@ -36,7 +36,7 @@ final class RemoteRouter: SessionRouter {
 
     func place(_ command: Command, _ arguments: Arguments) -> CommandPlacement {
         guard let map = shard.slotMap, needsOwner(command) else { return .here }
-        let placement = shard.servesKeys(of: command, arguments) ? .here : place(command, arguments, by: map)
+        let placement = map.servesKeys(of: command, arguments) ? .here : place(command, arguments, by: map)
         guard placement == .here else { return placement }
         if shard.lacksScript(for: command, session) {
             return answer(command, with: Redirect(.missingScript, ScriptRegistry.missingText))

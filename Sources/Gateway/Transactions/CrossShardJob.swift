@@ -85,7 +85,7 @@ final class CrossShardJob: GatewayJob {
             return indexRemoval?.advance(client, reply) ?? true
         }
         reply.rewind(to: mark)
-        let prefix = queuedCount == nil ? "" : "\(TransactionJob.abortText): "
+        let prefix = queuedCount == nil ? "" : "\(ExecutionPlan.abortText): "
         switch outcome {
         case nil, .done: return false
         case .brokenWatch: reply.nullArray()
@@ -114,39 +114,6 @@ final class CrossShardJob: GatewayJob {
 }
 
 extension Gateway {
-    /// Whether a command needs a `CrossShardJob`.
-    func isAcrossShards(_ command: Command, _ arguments: Arguments) -> Bool {
-        guard topology.shards.count > 1, !command.keyRange.isSingle else { return false }
-        switch command.routing {
-        case .shards: return command.flags.contains(.write)
-        case .together:
-            if command.flags.contains(.blocking) { return false }
-            if ShardAccess(executor).expectsOtherShards(command, arguments, under: topology.map) { return true }
-        case .split, .allReady: if splits(command, arguments) { return false }
-        default: return false
-        }
-        var owner: NodeIndex??
-        var spans = false
-        command.forEachKey(in: arguments) { position in
-            guard !spans else { return }
-            let next = topology.map.owner(of: hashSlot(of: arguments[position]))
-            spans = owner ?? next != next
-            owner = .some(next)
-        }
-        return spans
-    }
-
-    /// Whether each shard runs its part of a call without a transaction.
-    func splits(_ command: Command, _ arguments: Arguments) -> Bool {
-        switch command.routing {
-        case .allReady:
-            let options = 1..<(KeyLayout(command, arguments)?.first ?? 1)
-            return settings.consistency == .perKey || options.contains { arguments[$0].isWord("BLOCK") }
-        case .watch: return true
-        default: return (settings.consistency == .perKey || command.isPlainRead) && command.merge(for: arguments) != nil
-        }
-    }
-
     /// Returns the source that the node of a command needs besides it. Also stores a script that the command brings.
     func scripts(for command: Command, _ arguments: Arguments) -> [[UInt8]] {
         switch command.scope {

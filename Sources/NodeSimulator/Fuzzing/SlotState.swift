@@ -39,12 +39,13 @@ enum SlotState: CaseIterable {
     }()
 
     /// Returns the slot map of a node that has run for some seconds with this nodes.conf.
-    static func map(of text: String) -> SlotMap {
+    static func map(of text: String, level: FeatureLevel = .current) -> SlotMap {
         guard let saved = try? NodesConfiguration(parsing: Array(text.utf8), busUsesTLS: false) else {
             preconditionFailure("the text is not a valid nodes.conf")
         }
         var configuration = ClusterConfiguration(port: 7000)
         configuration.needsLease = false
+        configuration.featureLevel = level
         var state = ClusterState(
             restoring: saved,
             configuration: configuration,

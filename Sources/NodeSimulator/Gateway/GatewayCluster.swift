@@ -71,7 +71,11 @@ final class GatewayCluster: SimulatedNetwork {
     /// - Parameters:
     ///   - ranges: the slots of each node, as in nodes.conf.
     ///   - move: a slot that moves key by key.
-    static func maps(_ ranges: [String] = ranges, move: (slot: Int, from: Int, to: Int)? = nil) -> [SlotMap] {
+    static func maps(
+        _ ranges: [String] = ranges,
+        move: (slot: Int, from: Int, to: Int)? = nil,
+        level: FeatureLevel = .current
+    ) -> [SlotMap] {
         let ids = ranges.indices.map { String(repeating: "\($0 + 1)", count: NodeID.textLength) }
         return ranges.indices.map { own in
             var lines = ranges.indices.map {
@@ -79,7 +83,10 @@ final class GatewayCluster: SimulatedNetwork {
             }
             if let move, move.from == own { lines[own] += " [\(move.slot)->-\(ids[move.to])]" }
             if let move, move.to == own { lines[own] += " [\(move.slot)-<-\(ids[move.from])]" }
-            return SlotState.map(of: lines.joined(separator: "\n") + "\nvars currentEpoch 3 lastVoteEpoch 0\n")
+            return SlotState.map(
+                of: lines.joined(separator: "\n") + "\nvars currentEpoch 3 lastVoteEpoch 0\n",
+                level: level
+            )
         }
     }
 

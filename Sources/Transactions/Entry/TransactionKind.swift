@@ -30,9 +30,13 @@ package enum TransactionKind: Equatable, Sendable {
         self = !isInteractive ? .declared : map.supports(.scriptsAcrossShards) ? .interactive : .onCopies
     }
 
+    package init(of command: Command, _ arguments: Arguments, under map: SlotMap) {
+        self.init(of: CollectionOfOne((command: command, arguments: arguments)), isQueued: false, under: map)
+    }
+
     init(of request: TransactionRequest, under map: SlotMap) {
         self.init(
-            of: request.commands.lazy.map { ($0.command, $0.words.arguments) },
+            of: request.commands.lazy.map { (command: $0.command, arguments: $0.words.arguments) },
             isQueued: request.isQueued,
             under: map
         )
