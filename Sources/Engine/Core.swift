@@ -59,6 +59,7 @@ public final class Core: @unchecked Sendable {
     /// The work of features that waits for the next tick.
     let retries = Mutex<[(worker: Int, retry: @Sendable (Executor) -> Void)]>([])
     package let keyGuards: [any KeyGuard]
+    let pinnedKeys: PinnedKeys
     let workspaces: Workspaces
     /// The messages for each worker.
     public let inboxes: [Mailbox<Message>]
@@ -103,6 +104,7 @@ public final class Core: @unchecked Sendable {
             hugePages: hugePages
         )
         let context = KeyGuardContext(partitions: partitions, seed: runSeed, conditions: conditions, inboxes: inboxes)
+        pinnedKeys = context.pinnedKeys
         self.keyGuards = keyGuards.map { $0.init(context) }
         observers = (0..<partitions.count).map { KeyObservers(partition: $0) }
         figures = FigureBoard(partitionCount: partitions.count)

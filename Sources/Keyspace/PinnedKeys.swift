@@ -4,24 +4,40 @@ internal import Synchronization
 
 /// The pinned keys of a node, by their hashes. If two keys share a hash, one of them stays a moment longer.
 ///
-/// Thread: any. A key is pinned while its partition is locked.
-public final class PinnedKeys: Sendable {
-    private let counts = Mutex<[UInt64: Int]>([:])
+/// Memory: owns `filter`. Thread: any. A key is pinned while its partition is locked.
+@safe public final class PinnedKeys: Sendable {
+    private static let filterCellCount = 1 << 14
+
+    private let counts = Mutex(HashCounts())
+    /// The number of pinned hashes that end with the index of each cell. A reader needs no lock for it.
+    nonisolated(unsafe) private let filter = UnsafeMutablePointer<Atomic<UInt16>>.allocate(
+        capacity: filterCellCount
+    )
     private let hasKeys = Atomic<Bool>(false)
+    private let unlistedCount = Atomic<Int>(0)
     fileprivate let firstDelayedExpiry = Atomic<Int64>(.max)
 
-    public init() {}
+    public init() { for index in 0..<Self.filterCellCount { unsafe (filter + index).initialize(to: Atomic(0)) } }
+
+    deinit { unsafe filter.deallocate() }
 
     /// - Parameter change: 1 to pin the keys, or −1 to release them.
     public func add(_ change: Int, to hashes: [UInt64]) {
         counts.withLock { counts in
-            for hash in hashes {
-                let count = counts[hash, default: 0] + change
-                counts[hash] = count > 0 ? count : nil
+            for hash in hashes where counts.add(change, to: hash) {
+                let cell = Self.cell(of: hash)
+                let count = unsafe filter[cell].load(ordering: .relaxed) &+ UInt16(truncatingIfNeeded: change)
+                unsafe filter[cell].store(count, ordering: .releasing)
             }
             hasKeys.store(!counts.isEmpty, ordering: .releasing)
         }
     }
+
+    /// Counts the reasons for which keys are withheld without being pinned, such as the lock of a whole slot.
+    public func addUnlisted(_ change: Int) { unlistedCount.add(change, ordering: .releasing) }
+
+    /// Whether a key is certainly neither pinned nor withheld for another reason. Its partition must be locked.
+    public func isFree(_ hash: UInt64) -> Bool { unlistedCount.load(ordering: .acquiring) == 0 && !mayContain(hash) }
 
     /// Keeps all keys whose expiry is not before `time`, but lets them be evicted. Nil ends this.
     public func delayExpiry(from time: Int64?) { firstDelayedExpiry.store(time ?? .max, ordering: .releasing) }
@@ -29,8 +45,14 @@ public final class PinnedKeys: Sendable {
     fileprivate func contains(_ hash: @autoclosure () -> UInt64) -> Bool {
         guard hasKeys.load(ordering: .acquiring) else { return false }
         let hash = hash()
-        return counts.withLock { $0[hash] != nil }
+        return mayContain(hash) && counts.withLock { $0.contains(hash) }
     }
+
+    private func mayContain(_ hash: UInt64) -> Bool {
+        unsafe filter[Self.cell(of: hash)].load(ordering: .acquiring) != 0
+    }
+
+    private static func cell(of hash: UInt64) -> Int { Int(truncatingIfNeeded: hash) & (filterCellCount - 1) }
 }
 
 extension Keyspace {

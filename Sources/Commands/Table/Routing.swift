@@ -72,6 +72,11 @@ extension Command {
         if case .keysAndBeyond(let reachesBeyond) = scope { reachesBeyond(arguments) } else { false }
     }
 
+    /// Whether each call names keys, and touches no others.
+    public var usesOnlyNamedKeys: Bool {
+        if case .keys = scope { !keys.isEmpty && !traits.contains(.hasCursorAsKey) } else { false }
+    }
+
     /// Whether one shard alone would give a wrong reply, in a transaction or a script. WAIT does not wait there.
     public var needsAllShards: Bool {
         switch routing {

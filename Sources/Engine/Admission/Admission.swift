@@ -67,7 +67,7 @@ struct Admission {
     /// Whether other work has a key of a command that cannot queue for it, such as a blocked one that is tried again.
     func areKeysInUse(_ command: Command, _ arguments: Arguments) -> Bool {
         if executor.obstacles.contains(.inTransit), executor.touchesTransit(command, arguments) { return true }
-        return executor.obstacles.contains(.guarded)
+        return executor.obstacles.contains(.guarded) && !namesOnlyFreeKeys(command, arguments)
             && executor.core.keyGuards.contains { $0.withholdsKeys(of: command, arguments, ShardAccess(executor)) }
     }
 
@@ -121,6 +121,21 @@ struct Admission {
 
     // MARK: Other work
 
+    /// Whether no guard need be asked, which would take its lock. A request that has waited must leave its queue.
+    private func passesGuards(_ work: WorkUnit) -> Bool {
+        guard case .request(let arguments) = work.kind, executor.frame.waitStart == nil else { return false }
+        return namesOnlyFreeKeys(work.command, arguments)
+    }
+
+    private func namesOnlyFreeKeys(_ command: Command, _ arguments: Arguments) -> Bool {
+        guard command.usesOnlyNamedKeys else { return false }
+        var areFree = true
+        command.forEachKey(in: arguments) {
+            areFree = areFree && executor.core.pinnedKeys.isFree(executor.core.partitions.key(arguments[$0]).hash)
+        }
+        return areFree
+    }
+
     private func verdictBesideOtherWork(on work: WorkUnit) -> Verdict {
         let (obstacles, core) = (executor.obstacles, executor.core)
         if obstacles.contains(.congested), executor.broker.waitsForSubscribers(work.flags) { return .postpone(.busy) }
@@ -130,7 +145,7 @@ struct Admission {
             // A command that pauses long commands must renew the pause until it runs.
             return .postpone(core.workspaces.arePaused(at: executor.now) ? .busy : .conditions)
         }
-        if obstacles.contains(.guarded) {
+        if obstacles.contains(.guarded), !passesGuards(work) {
             for keyGuard in core.keyGuards {
                 let verdict = keyGuard.verdict(on: work, ShardAccess(executor))
                 guard case .run = verdict else { return verdict }

@@ -14,6 +14,9 @@ extension Executor {
         _ session: Session
     ) -> Interruption? {
         guard session.obstacles.isDisjoint(with: [.killed, .closing]) else { return .closes }
+        if session.obstacles.isEmpty, obstacles == .guarded, isFreeBesideGuards(command, arguments, firstKey, session) {
+            return performFreely(command, arguments, firstKey, session)
+        }
         settle()
         let mark = reply.mark
         session.beginSkip()
@@ -67,6 +70,20 @@ extension Executor {
             return endRefusedCommand(session, replyMark: mark)
         case .refuse(let refusal): return refuseUnlessRetried(command, session, refusal)
         }
+    }
+
+    /// Locks the only key of a command, and returns whether it needs no verdict although other keys are withheld.
+    @inline(__always)
+    private func isFreeBesideGuards(
+        _ command: Command,
+        _ arguments: Arguments,
+        _ firstKey: KeyBatch.Index,
+        _ session: Session
+    ) -> Bool {
+        guard command.keyRange.isSingle, command.usesOnlyNamedKeys, !command.flags.contains(.protected),
+            frame.waitStart == nil, let key = call.preparedKeys[firstKey], takeAtOnce(slot: key.slot)
+        else { return false }
+        return obstacles == .guarded && core.pinnedKeys.isFree(key.hash) && !needsVerdictOnMemory(command, firstKey)
     }
 
     /// Returns the script that a command names; nil if it names none that exists.

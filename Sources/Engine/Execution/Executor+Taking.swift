@@ -17,12 +17,16 @@ extension Executor {
         _ firstKey: KeyBatch.Index,
         _ session: Session
     ) -> CommandPlacement {
-        if command.keyRange.isSingle, let slot = call.preparedKeys[firstKey]?.slot,
-            call.hold.covers(slot: slot) || moveHold(toSlot: slot), slotMap?.servesHere(slot) ?? true
-        {
+        if command.keyRange.isSingle, let slot = call.preparedKeys[firstKey]?.slot, takeAtOnce(slot: slot) {
             return .here
         }
         return takeOnSlowPath(command, arguments, firstKey, session)
+    }
+
+    /// Returns whether the partition of a slot is locked now, and this node serves the slot.
+    @inline(__always)
+    func takeAtOnce(slot: Int) -> Bool {
+        (call.hold.covers(slot: slot) || moveHold(toSlot: slot)) && slotMap?.servesHere(slot) ?? true
     }
 
     /// Unlocks the current partitions, and locks only that of `slot`. Returns false if the caller must use

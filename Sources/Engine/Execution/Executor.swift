@@ -337,11 +337,23 @@ public final class Executor {
             case .elsewhere: return .elsewhere
             }
         }
-        if settings.isMemoryLimited,
-            isShortOfMemory || settings.hasColdValues && cooler.concerns(command, firstKey, call)
-        {
+        if needsVerdictOnMemory(command, firstKey) {
             return executeWithObstacles(command, arguments, firstKey, session)
         }
+        return performFreely(command, arguments, firstKey, session)
+    }
+
+    @inline(__always)
+    func needsVerdictOnMemory(_ command: Command, _ firstKey: KeyBatch.Index) -> Bool {
+        settings.isMemoryLimited
+            && (isShortOfMemory || settings.hasColdValues && cooler.concerns(command, firstKey, call))
+    }
+
+    /// Runs a command that needs no verdict, and whose partitions are locked.
+    @inline(__always)
+    func performFreely(_ command: Command, _ arguments: Arguments, _ firstKey: KeyBatch.Index, _ session: Session)
+        -> Interruption?
+    {
         if command.isQuick, settings.timesTogether {
             return performQuickly(command, arguments, firstKey, session)
         }

@@ -41,6 +41,7 @@ package struct KeyGuardContext: Sendable {
     let inboxes: [Mailbox<Message>]
 
     /// Tells the workers that commands must ask the guard, or need not any more. The calls must alternate.
+    /// They ask only about the keys that `pinnedKeys` does not prove to be free.
     package func setActive(_ isActive: Bool) { conditions.change { $0.activeGuardCount += isActive ? 1 : -1 } }
 
     /// Lets a postponed session try again.

@@ -33,6 +33,7 @@ package final class UnsavedKeys: KeyGuard {
     func begin(for file: AppendOnlyFile) {
         guard failure.withLock({ $0 == nil }) else { return }
         failure.withLock { $0 = Failure(file: file) }
+        context.pinnedKeys.addUnlisted(1)
         context.setActive(true)
     }
 
@@ -47,7 +48,11 @@ package final class UnsavedKeys: KeyGuard {
         }
     }
 
-    func end() { if failure.withLock({ $0.take() != nil }) { context.setActive(false) } }
+    func end() {
+        guard failure.withLock({ $0.take() != nil }) else { return }
+        context.setActive(false)
+        context.pinnedKeys.addUnlisted(-1)
+    }
 
     /// Returns nil if any key may have changed, as by FLUSHALL.
     private func hashesOfChangedKeys(in block: Bytes, _ table: CommandTable) -> [UInt64]? {

@@ -81,9 +81,9 @@ public struct LockSet: Equatable, Sendable {
 
 /// Counts lock sets, and finds out whether another one overlaps any of them.
 struct LockCounts {
-    private var hashes: [UInt64: Int] = [:]
-    private var keySlots: [Int: Int] = [:]
-    private var wholeSlots: [Int: Int] = [:]
+    private var hashes = HashCounts()
+    private var keySlots = HashCounts()
+    private var wholeSlots = HashCounts()
     private var count = 0
     private var everythingCount = 0
 
@@ -91,9 +91,9 @@ struct LockCounts {
 
     func overlaps(_ locks: LockSet) -> Bool {
         guard count > 0, !locks.isEmpty else { return false }
-        return locks.isEverything || everythingCount > 0 || locks.hashes.contains { hashes[$0] != nil }
-            || !wholeSlots.isEmpty && locks.slots.contains { wholeSlots[$0] != nil }
-            || locks.wholeSlots.contains { keySlots[$0] != nil }
+        return locks.isEverything || everythingCount > 0 || locks.hashes.contains(where: hashes.contains)
+            || !wholeSlots.isEmpty && locks.slots.contains { wholeSlots.contains(UInt64($0)) }
+            || locks.wholeSlots.contains { keySlots.contains(UInt64($0)) }
     }
 
     mutating func add(_ locks: LockSet) { change(by: 1, locks) }
@@ -106,18 +106,20 @@ struct LockCounts {
     }
 
     private mutating func change(by change: Int, _ locks: LockSet) {
-        func apply<Item>(to counts: inout [Item: Int], _ items: [Item]) {
-            for item in items {
-                let count = counts[item, default: 0] + change
-                assert(count >= 0, "only a lock that is held can be released")
-                counts[item] = count > 0 ? count : nil
-            }
-            if counts.isEmpty, counts.capacity > 1024 { counts = [:] }
-        }
-        apply(to: &hashes, locks.hashes)
-        apply(to: &keySlots, locks.keySlots)
-        apply(to: &wholeSlots, locks.wholeSlots)
+        for hash in locks.hashes { hashes.add(change, to: hash) }
+        for slot in locks.keySlots { keySlots.add(change, to: UInt64(slot)) }
+        for slot in locks.wholeSlots { wholeSlots.add(change, to: UInt64(slot)) }
         count += change
         if locks.isEverything { everythingCount += change }
+    }
+}
+
+extension PinnedKeys {
+    /// - Parameter change: 1 when the locks are taken, and −1 when they are released.
+    func add(_ change: Int, _ locks: LockSet) {
+        add(change, to: locks.hashes)
+        if case let count = locks.wholeSlots.count + (locks.isEverything ? 1 : 0), count > 0 {
+            addUnlisted(change * count)
+        }
     }
 }

@@ -31,7 +31,7 @@ extension TransactionTable {
                 state.stuck.extend(state.prepared.values[index].blocker, by: added)
             }
             state.prepared.values[index].locks.formUnion(added)
-            context.pinnedKeys.add(1, to: added.hashes)
+            context.pinnedKeys.add(1, added)
             return .admitted
         }
     }

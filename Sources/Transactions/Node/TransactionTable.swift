@@ -132,7 +132,7 @@ public final class TransactionTable: Sendable {
                 return .blocked
             }
             state.prepared[prepared.intent.id] = prepared
-            context.pinnedKeys.add(1, to: locks.hashes)
+            context.pinnedKeys.add(1, locks)
             return .admitted
         }
     }
@@ -156,7 +156,7 @@ public final class TransactionTable: Sendable {
         guard let prepared = state.prepared.removeValue(forKey: id) else { return false }
         if prepared.isStuck { state.stuck.remove(prepared) }
         state.lockQueue.release(prepared.locks, at: now)
-        context.pinnedKeys.add(-1, to: prepared.locks.hashes)
+        context.pinnedKeys.add(-1, prepared.locks)
         if prepared.locks.isEverything { context.pinnedKeys.delayExpiry(from: nil) }
         return true
     }
@@ -242,7 +242,7 @@ public final class TransactionTable: Sendable {
                     timeoutMilliseconds: 0
                 )
                 state.lockQueue.lock(locks)
-                context.pinnedKeys.add(1, to: locks.hashes)
+                context.pinnedKeys.add(1, locks)
             case .release(let id): _ = release(id, in: &state, at: now)
             case .decision(let decision): state.home.keep(decision, at: now)
             case .forget(let id): _ = state.home.forget(id)
