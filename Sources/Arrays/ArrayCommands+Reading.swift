@@ -43,6 +43,7 @@ extension ArrayCommands {
         arity: .exactly(4),
         keys: .one(at: 1, [.readOnly, .access]),
         flags: .readonly,
+        traits: .takesSize,
         group: .array,
         since: "8.8.0",
         complexity: "O(N) where N is the length of the range",

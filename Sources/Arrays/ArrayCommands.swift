@@ -85,6 +85,7 @@ enum ArrayCommands {
         arity: .atLeast(4),
         keys: .one(at: 1, [.readWrite, .update]),
         flags: [.write, .denyoom],
+        traits: .takesSize,
         group: .array,
         since: "8.8.0",
         complexity: "O(M) for M values, and O(N) more if a ring of N values changes its size",

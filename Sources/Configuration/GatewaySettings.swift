@@ -8,10 +8,14 @@ public struct GatewaySettings: Equatable, Sendable {
 
     public enum View: String, Choice { case cluster, node }
 
+    /// When the commands of a pipeline travel together, as one transaction.
+    public enum Runs: String, Choice { case auto, always, never }
+
     public var port = 0
     public var timeoutMilliseconds = 30_000
     public var consistency = Consistency.strict
     public var view = View.cluster
+    public var runs = Runs.auto
     public var copyByteLimit = 16 << 20
 
     public init() {}
@@ -32,6 +36,10 @@ extension Directive {
         Directive("gateway-view", \.gateway.view, .choice)
             .meaning(
                 "Whether INFO, CLIENT, SLOWLOG, MONITOR and similar commands on the gateway cover all nodes, or this one."
+            ),
+        Directive("gateway-pipeline-runs", \.gateway.runs, .choice)
+            .meaning(
+                "When the gateway sends the commands of a pipeline to several shards together, to save round trips."
             ),
         Directive("gateway-copy-limit", \.gateway.copyByteLimit, .memory(0...Int(Int32.max)))
             .meaning("The memory of the values that one command or transaction may copy between shards."),

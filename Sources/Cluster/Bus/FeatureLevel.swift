@@ -10,7 +10,8 @@ public struct FeatureLevel: RawRepresentable, Comparable, Sendable {
     public static let basic = FeatureLevel(rawValue: 0)
     public static let apus11 = FeatureLevel(rawValue: 1)
     public static let apus12 = FeatureLevel(rawValue: 2)
-    public static let current = apus12
+    public static let apus13 = FeatureLevel(rawValue: 3)
+    public static let current = apus13
 
     public static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
 
@@ -31,11 +32,14 @@ public enum ClusterFeature: Sendable {
     case logicalClock
     /// The node has the dictionaries of search, and all options of FT.CREATE.
     case fullSearch
+    /// The node takes the steps with which a part of a pipeline runs as one transaction.
+    case pipelineRuns
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
+        case .pipelineRuns: .apus13
         }
     }
 }

@@ -10,6 +10,7 @@ extension BitmapCommands {
         arity: .atLeast(2),
         keys: .one(at: 1, [.readWrite, .access, .update, .variableFlags], ofCall: accessOfBitfield),
         flags: [.write, .denyoom],
+        traits: .takesSize,
         group: .bitmap,
         since: "3.2.0",
         complexity: "O(1) for each operation",

@@ -12,6 +12,7 @@ public enum BitmapCommands {
         arity: .exactly(4),
         keys: .one(at: 1, [.readWrite, .access, .update]),
         flags: [.write, .denyoom],
+        traits: .takesSize,
         group: .bitmap,
         since: "2.2.0",
         syntax: "<key:key> <offset:integer> <value:integer>",

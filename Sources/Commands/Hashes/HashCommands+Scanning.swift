@@ -34,6 +34,7 @@ extension HashCommands {
         arity: .atLeast(2),
         keys: .one(at: 1, [.readOnly, .access]),
         flags: .readonly,
+        traits: .takesSize,
         group: .hash,
         since: "6.2.0",
         complexity: "O(N) where N is the absolute value of the count",

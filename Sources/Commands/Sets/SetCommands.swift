@@ -226,6 +226,7 @@ public enum SetCommands {
         arity: .atLeast(2),
         keys: .one(at: 1, [.readOnly, .access]),
         flags: .readonly,
+        traits: .takesSize,
         group: .set,
         since: "1.0.0",
         history: ["2.6.0": "Takes `count`."],

@@ -104,6 +104,7 @@ extension SortedSetCommands {
         arity: .atLeast(2),
         keys: .one(at: 1, [.readOnly, .access]),
         flags: .readonly,
+        traits: .takesSize,
         group: .sortedSet,
         since: "6.2.0",
         complexity: "O(N) where N is the number of returned members",

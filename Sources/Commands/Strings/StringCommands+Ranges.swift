@@ -47,6 +47,7 @@ extension StringCommands {
         arity: .exactly(4),
         keys: .one(at: 1, [.readWrite, .update]),
         flags: [.write, .denyoom],
+        traits: .takesSize,
         group: .string,
         since: "2.2.0",
         complexity: "O(1) for short strings, O(M) where M is the number of written bytes",

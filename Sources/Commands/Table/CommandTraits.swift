@@ -53,6 +53,8 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let ignoresValues = CommandTraits(rawValue: 1 << 26)
     /// It reads the former value only with the option GET or with a comparison, like SET.
     public static let readsValueByOption = CommandTraits(rawValue: 1 << 27)
+    /// A number among its arguments can make its value or its reply much larger than its request and its key.
+    public static let takesSize = CommandTraits(rawValue: 1 << 28)
 
     // MARK: Indexes
 

@@ -21,6 +21,8 @@ public struct ExecutionSettings {
     public let outputByteLimit: Int
     /// Whether commands must mind the memory, because there is a `maxmemory` or values may be cold.
     public private(set) var isMemoryLimited: Bool
+    /// `maxmemory`; 0 for none.
+    let memoryByteLimit: Int
     public private(set) var hasColdValues = false
     let cold: (idleSeconds: Int, freezesAtOnce: Bool)
     /// The maximum memory of all clients together, in bytes; `Int.max` for no limit.
@@ -81,6 +83,7 @@ public struct ExecutionSettings {
         let limit = configuration.clientOutputBufferLimits[.normal].hardBytes
         outputByteLimit = limit > 0 ? max(limit, Self.minimumOutputByteLimit) : .max
         isMemoryLimited = configuration.maxMemory > 0
+        memoryByteLimit = Int(configuration.maxMemory)
         cold = (configuration.cold.idleSeconds, configuration.cold.freezesAtOnce)
         clientByteCount = Self.clientByteCount(configuration)
         evictedReplyByteCount = min(outputByteLimit, max(clientByteCount, 16 << 20))

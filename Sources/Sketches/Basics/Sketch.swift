@@ -156,6 +156,7 @@ extension Command {
         _ syntax: String = "",
         in group: Group,
         flags: CommandFlags = .denyoom,
+        traits: CommandTraits = [],
         _ body: @escaping Body
     ) -> Command {
         Command(
@@ -164,6 +165,7 @@ extension Command {
             arity: arity,
             keys: .one(at: 1, [.readWrite, .access, .update]),
             flags: flags.union(.write),
+            traits: traits,
             group: group,
             since: "8.0.0",
             complexity: flags.contains(.fast) ? "O(1)" : "O(N) where N is the size of the request",

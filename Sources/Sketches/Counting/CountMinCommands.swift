@@ -14,7 +14,8 @@ enum CountMinCommands {
             "Creates a count-min sketch of a size.",
             arity: .exactly(4),
             "<width:integer> <depth:integer>",
-            in: group
+            in: group,
+            traits: .takesSize
         ) { call throws(CommandError) in
             var options = OptionReader(call, from: 2)
             let width = try options.integer(in: 1...Int64.max, orThrow: .text("CMS: invalid width"))
@@ -30,7 +31,8 @@ enum CountMinCommands {
             "Creates a count-min sketch whose error exceeds a share of the total only with a given probability.",
             arity: .exactly(4),
             "<error:double> <probability:double>",
-            in: group
+            in: group,
+            traits: .takesSize
         ) { call throws(CommandError) in
             guard let error = call.number(call.arguments[2]), error > 0, error < 1 else {
                 throw .text("CMS: invalid overestimation value")

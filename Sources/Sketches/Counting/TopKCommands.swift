@@ -15,6 +15,7 @@ enum TopKCommands {
             arity: .atLeast(3),
             "<k:integer> [size{<width:integer> <depth:integer> <decay:double>}]",
             in: group,
+            traits: .takesSize,
             reserve
         ),
         .writing(

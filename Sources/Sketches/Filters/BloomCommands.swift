@@ -48,6 +48,7 @@ enum BloomCommands {
             arity: .atLeast(4),
             "<error_rate:double> <capacity:integer> [EXPANSION <expansion:integer>] [NONSCALING]",
             in: group,
+            traits: .takesSize,
             reserve
         ),
         .writing(
@@ -69,6 +70,7 @@ enum BloomCommands {
             "[CAPACITY <capacity:integer>] [ERROR <error:double>] [EXPANSION <expansion:integer>] [NOCREATE] "
                 + "[NONSCALING] ITEMS <item>...",
             in: group,
+            traits: .takesSize,
             insert
         ),
         .reading(
@@ -124,7 +126,8 @@ enum BloomCommands {
             "Restores a piece that BF.SCANDUMP has returned.",
             arity: .exactly(4),
             "<cursor:integer> <data>",
-            in: group
+            in: group,
+            traits: .takesSize
         ) { call throws(CommandError) in
             try Shared.load(call, "bf.loadchunk", badCursor: .text("ERR Second argument must be numeric"))
         },

@@ -60,6 +60,7 @@ enum CuckooCommands {
             "<capacity:integer> [BUCKETSIZE <size:integer>] [MAXITERATIONS <iterations:integer>] "
                 + "[EXPANSION <expansion:integer>]",
             in: group,
+            traits: .takesSize,
             reserve
         ),
         adding("cf.add", "Adds an item to a cuckoo filter.", isUnique: false),
@@ -132,7 +133,8 @@ enum CuckooCommands {
             "Restores a piece that CF.SCANDUMP has returned.",
             arity: .exactly(4),
             "<cursor:integer> <data>",
-            in: group
+            in: group,
+            traits: .takesSize
         ) { call throws(CommandError) in try Shared.load(call, "cf.loadchunk", badCursor: badCursor) },
     ]
 
@@ -182,7 +184,8 @@ enum CuckooCommands {
             summary,
             arity: .atLeast(4),
             "[CAPACITY <capacity:integer>] [NOCREATE] ITEMS <item>...",
-            in: group
+            in: group,
+            traits: .takesSize
         ) {
             call throws(CommandError) in
             var (settings, options, creates) = (Settings(call), OptionReader(call, from: 2), true)

@@ -17,7 +17,8 @@ enum DigestCommands {
             "Creates a t-digest, which estimates the distribution of numbers.",
             arity: .atLeast(2),
             "[COMPRESSION <compression:integer>]",
-            in: group
+            in: group,
+            traits: .takesSize
         ) { call throws(CommandError) in
             var options = OptionReader(call, from: 2)
             let compression = try compression(&options, call) ?? usualCompression

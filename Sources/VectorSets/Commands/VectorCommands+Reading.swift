@@ -147,6 +147,7 @@ extension VectorCommands {
         arity: .atLeast(2),
         keys: .one(at: 1, [.readOnly, .access]),
         flags: .readonly,
+        traits: .takesSize,
         group: .vectorSet,
         since: "8.0.0",
         complexity: "O(N) where N is the number of returned elements",
