@@ -224,6 +224,7 @@ let package = Package(
             "Commands",
             "Configuration",
             "Engine",
+            "Keyspace",
             "NodeCommands",
             "NodeSimulator",
             "Protocol",

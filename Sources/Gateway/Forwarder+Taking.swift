@@ -3,12 +3,25 @@
 internal import ApusCluster
 internal import ApusCommands
 package import ApusEngine
+internal import ApusKeyspace
 package import ApusProtocol
 internal import ApusTransactions
 
 extension Forwarder {
     /// Like `Executor.run`, but suspends the client at the first request that must be forwarded.
     package func run(_ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        guard runs.answeredByteCount > 0 else { return runUnanswered(input) }
+        let answered = runs.takeAnsweredByteCount()
+        let (consumed, interruption) = runUnanswered(input[answered..<input.count])
+        return (answered + consumed, interruption)
+    }
+
+    /// The size up to which the input should be filled before the next `run`, so that a long pipeline makes long runs.
+    package var wantedInputByteCount: Int {
+        runs.answeredByteCount > 0 ? runs.answeredByteCount + RunHistory.greatestByteCount : 0
+    }
+
+    private func runUnanswered(_ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         let executor = gateway.executor
         if hasPublished, executor.broker.isCongested {
             executor.forgetLastRun()
@@ -33,13 +46,13 @@ extension Forwarder {
     /// Begins a job with the first requests of `input`.
     ///
     /// - Parameter isAdmitted: whether the executor has admitted the first request, and has found that it cannot run it.
-    /// - Returns: the number of bytes that were taken; nil if the executor must run the first request.
+    /// - Returns: the number of bytes that were taken, which a run does only at its end; nil if the executor must run the first request.
     private func take(_ input: Bytes, isAdmitted: Bool) -> Int? {
         let shard = ShardAccess(gateway.executor)
         shard.confirmConditions()
         guard isAdmitted || shard.mayForward(for: session) else { return nil }
         expectsForwarding = false
-        var parser = RequestReader(input, for: session, gateway)
+        var parser = RequestReader(input, for: session, gateway, into: gateway.requests)
         guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
         let (gateway, session, facts) = (gateway, session, ClientFacts(self))
         let isUndone = router.takeUndone()
@@ -52,6 +65,14 @@ extension Forwarder {
         )
         if case .here = plan { return nil }
         if let refusal = Gateway.refusal(under: gateway.topology.map) { plan = .refuse(error: refusal) }
+        if runs.takeContention() { avoidKeys(of: first) }
+        var runOffset: Int?
+        if first.end < input.count, plan.fitsBatch || plan == .transaction(.declared),
+            let finder = RunFinder(input, of: self)
+        {
+            runOffset = finder.firstOffset(amongCommands: BatchLimit.greatestCount)
+            if runOffset == 0 { return beginRun(finder, with: first) }
+        }
         guard plan.fitsBatch, !first.command.runsTransaction else {
             counted = ForwardedCommand(first, of: session, shard, isUndone: isUndone)
             return begin(makeJob(plan, for: first), for: first)
@@ -66,7 +87,7 @@ extension Forwarder {
             }
             batch.plan.add(request, isSplittable: plan == .split, gateway)
             if shard.isMonitored { shard.show(forwarded: request.command, request.arguments, of: session) }
-            guard request.end < input.count, shard.mayForward(for: session),
+            guard request.end < runOffset ?? input.count, shard.mayForward(for: session),
                 batchLimit.allowsMore(after: batch.plan.commandCount, byteCount: request.end),
                 let next = parser.next(), mayForward(next)
             else { break }
@@ -79,6 +100,21 @@ extension Forwarder {
         if batch.plan.commandCount == 1, batch.plan.parts.count > 1 { splitCommandNumber = session.commandNumber }
         begin(batch, commandCount: batch.plan.commandCount, byteCount: request.end)
         return request.end
+    }
+
+    private func beginRun(_ finder: RunFinder, with first: ParsedRequest) -> Int {
+        let (job, byteCount) = finder.makeJob()
+        session.lastCommand = first.command
+        expectsForwarding = true
+        begin(job, commandCount: 0, byteCount: byteCount)
+        return 0
+    }
+
+    private func avoidKeys(of request: ParsedRequest) {
+        let partitions = ShardAccess(gateway.executor).partitions
+        request.command.forEachKey(in: request.arguments) {
+            gateway.runObstacles.avoid(key: partitions.key(request.arguments[$0]).hash, at: gateway.now)
+        }
     }
 
     private func mayForward(_ request: ParsedRequest) -> Bool {
@@ -121,53 +157,6 @@ extension Forwarder {
     }
 }
 
-/// A request whose bytes and arguments are lent until the next one is parsed.
-struct ParsedRequest {
-    /// Kept alive by the command table.
-    @safe unowned(unsafe) let command: Command
-    let arguments: Arguments
-    let bytes: Bytes
-    /// The end of the request in the client's input.
-    let end: Int
-}
-
-/// Parses a client's input in batches.
-private struct RequestReader {
-    private let input: Bytes
-    private let requests: RequestBatch
-    private let table: CommandTable
-    private let limits: RequestLimits
-    private var index = 0
-    private var count = 0
-    private var offset = 0
-
-    init(_ input: Bytes, for session: Session, _ gateway: Gateway) {
-        self.input = input
-        requests = gateway.requests
-        table = gateway.executor.table(of: session)
-        limits = gateway.executor.requestLimits(of: session)
-    }
-
-    /// Returns nil if the next request is incomplete or invalid, or names no command.
-    mutating func next() -> ParsedRequest? {
-        if index == count {
-            guard offset < input.count else { return nil }
-            var partial = PartialRequest()
-            _ = requests.fill(from: input, at: offset, limits: limits, partial: &partial)
-            index = 0
-            count = requests.count
-            guard count > 0 else { return nil }
-        }
-        let (arguments, end) = (requests[index], requests.endOffset(of: index))
-        guard let command = table.command(for: arguments) else { return nil }
-        defer {
-            index = index + 1
-            offset = end
-        }
-        return ParsedRequest(command: command, arguments: arguments, bytes: input[offset..<end], end: end)
-    }
-}
-
 extension Session {
     var commandNumber: UInt32 { UInt32(truncatingIfNeeded: commandCount) }
 }
@@ -175,7 +164,7 @@ extension Session {
 /// Chooses how many requests of a pipeline are forwarded together. A reply stays in memory until those before it have
 /// arrived, so the number shrinks if the replies are large.
 struct BatchLimit {
-    private static let greatestCount = 128
+    static let greatestCount = 128
     private static let requestByteCount = 256 << 10
     private static let replyByteCount = 1 << 20
 

@@ -51,6 +51,7 @@ package final class Forwarder {
     var watches = RemoteWatches()
     var batchLimit = BatchLimit()
     var readWindow = ReadWindow()
+    var runs = RunHistory()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
     var expectsForwarding = false
     /// Whether the last blocking command had to wait, so that the next one probably finds nothing either.
@@ -105,14 +106,20 @@ package final class Forwarder {
     func begin(_ job: any GatewayJob, commandCount: Int, byteCount: Int) {
         assert(self.job == nil, "a client has one job at a time")
         self.job = job
-        start = (gateway.executor.host.monotonicNanoseconds, commandCount)
+        start = (gateway.executor.host.monotonicNanoseconds, 0)
         startTime = gateway.now
         requestByteCount = byteCount
         gateway.heldByteCount += byteCount
-        gateway.counters.forwardedCount += commandCount
-        session.commandCount &+= Int64(commandCount)
+        count(commandCount: commandCount)
         gateway.executor.suspend(session, for: .forwarded)
         alert()
+    }
+
+    /// Counts commands of the present job.
+    func count(commandCount: Int) {
+        start.commandCount += commandCount
+        gateway.counters.forwardedCount += commandCount
+        session.commandCount &+= Int64(commandCount)
     }
 
     func alert() { if !isClosed, !exchange(&isAlerted, with: true) { gateway.schedule(self) } }

@@ -34,6 +34,9 @@ package final class Gateway {
     /// The buffer in which a job writes its reply.
     let reply = ReplyBuffer()
     let requests = RequestBatch()
+    /// The requests at which a `RunFinder` looks.
+    let scannedRequests = RequestBatch()
+    var runObstacles = RunObstacles()
     /// The requests and replies that the jobs hold.
     var heldByteCount = 0
 
@@ -298,6 +301,7 @@ package final class Gateway {
     /// Called about ten times per second.
     package func tick() {
         coordination.tick()
+        runObstacles.tick(at: now)
         // Subscribers and caches must soon learn of a dead link.
         isIdle =
             now - (workTime ?? now) > Self.idleMilliseconds && subscriptions?.isEmpty != false && !executor.hasListeners

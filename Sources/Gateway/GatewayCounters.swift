@@ -11,6 +11,10 @@ package struct GatewayCounters: Sendable {
     package var retryCount = 0
     /// How often a `ReadRound` was not accepted as a whole.
     package var repeatedReadCount = 0
+    /// The runs of pipelines that have applied commands.
+    package var runCount = 0
+    /// The runs that have left some or all of their commands to be sent again.
+    package var shortenedRunCount = 0
     package var timeoutCount = 0
     package var unknownOutcomeCount = 0
     /// The commands and transactions that have run on several shards at once.

@@ -36,6 +36,14 @@ extension Metric {
             $0.sum(\.gateway.counters.repeatedReadCount)
         }
         .exported(as: "apus_gateway_repeated_reads_total")
+        counter("gateway_pipeline_runs", "Parts of pipelines that have gone to their shards together.") {
+            $0.sum(\.gateway.counters.runCount)
+        }
+        .exported(as: "apus_gateway_pipeline_runs_total")
+        counter("gateway_shortened_runs", "Runs of pipelines that a conflict or a refusal has cut short.") {
+            $0.sum(\.gateway.counters.shortenedRunCount)
+        }
+        .exported(as: "apus_gateway_shortened_runs_total")
         counter("gateway_timeouts", "Commands that found no primary in time.") {
             $0.sum(\.gateway.counters.timeoutCount)
         }

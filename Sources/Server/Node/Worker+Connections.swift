@@ -209,6 +209,17 @@ extension Worker {
         if client.isReadable, !isHeld(client) { makeReady(client) }
     }
 
+    /// Reads what has arrived, without running it. `serve` finds an error or the end of the stream later.
+    func fillInput(of client: Client, upTo byteCount: Int) {
+        while client.isReadable, !client.isClosed, case let wanted = byteCount - client.input.count, wanted > 0 {
+            client.input.reserve(wanted)
+            let count = unsafe client.input.fill(atMost: wanted) { unsafe client.receive(into: $0, capacity: $1) }
+            guard count > 0 else { return }
+            received(client, count, wanted: wanted)
+            if client.isEncrypted, client.transport.tls?.hasMoreInput == true { client.isReadable = true }
+        }
+    }
+
     @inline(__always)
     private func received(_ client: Client, _ count: Int, wanted: Int) {
         // A short read has emptied the socket. The end of the stream may still follow, and a read stops at urgent data.

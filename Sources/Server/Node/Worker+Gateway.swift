@@ -149,6 +149,7 @@ extension Worker: GatewayHost {
         executor.endForwarding(of: client, reply)
         clients.noteActivity(of: client)
         send(forwarded: reply, to: client)
+        if case .gateway(let forwarder) = client.role { fillInput(of: client, upTo: forwarder.wantedInputByteCount) }
         if !client.input.isEmpty || client.isReadable { makeReady(client) }
     }
 

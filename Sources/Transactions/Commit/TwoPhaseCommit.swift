@@ -13,9 +13,15 @@ protocol Proposal {
     func voteRequest(for voter: Int, in term: HomeTerm?) -> Step
     /// Throws unless the answer is a vote for the attempt.
     mutating func count(_ answer: StepAnswer, of voter: Int) throws(AttemptFailure)
-    /// Called once, after all have voted.
+    /// Called when all who were asked have voted. Returns the voters that must be asked once more.
+    mutating func nextVoters() -> [Int]
+    /// Called once, after the last vote.
     mutating func decisionRequest(in term: HomeTerm?, _ transport: any TransactionTransport) throws(AttemptFailure)
         -> Step
+}
+
+extension Proposal {
+    func nextVoters() -> [Int] { [] }
 }
 
 struct CommitRoles {
@@ -23,7 +29,7 @@ struct CommitRoles {
     var home: NodeID?
     /// In the order in which they are asked.
     var voters: [NodeID]
-    /// The nodes that get `commit`, in the order of the decision's write sets.
+    /// The nodes that get `commit`, in the order of the decision's write sets. They count after the last vote.
     var participants: [NodeID]
     /// The nodes that have locks before they are asked.
     var holders: [NodeID] = []
@@ -58,14 +64,12 @@ struct TwoPhaseCommit<Subject: Proposal> {
     }
 
     private(set) var proposal: Subject
-    private let roles: CommitRoles
     private let context: CoordinatorContext
     private let transport: any TransactionTransport
     private var deadline: Int64
     private var phase = Phase.starting
     private var term: HomeTerm?
-    /// The voters before this one were asked.
-    private var nextVoter = 0
+    private var unaskedVoters: ArraySlice<Int>
     private var awaitedVoters: [Int] = []
     /// The nodes that may have locks, and have not been told to free them.
     private var holders: [NodeID]
@@ -82,11 +86,13 @@ struct TwoPhaseCommit<Subject: Proposal> {
         self.context = context
         self.transport = transport
         self.deadline = deadline
-        roles = proposal.roles
-        holders = roles.holders
+        holders = proposal.roles.holders
+        unaskedVoters = Array(proposal.roles.voters.indices)[...]
         assert(roles.home != nil || roles.participants.isEmpty, "only a home can commit a participant")
         assert(Set(roles.voters).count == roles.voters.count, "a second prepare could run a part twice")
     }
+
+    private var roles: CommitRoles { proposal.roles }
 
     /// Whether no home has been asked to decide.
     var isPreparing: Bool {
@@ -154,8 +160,9 @@ struct TwoPhaseCommit<Subject: Proposal> {
             awaitedVoters.removeAll { $0 == voter }
             do { try proposal.count(result.answer(), of: voter) } catch { failure = failure ?? error }
         }
-        while failure == nil, nextVoter < roles.voters.count, !roles.asksInTurn || awaitedVoters.isEmpty {
-            do { try askNextVoter() } catch { failure = error }
+        if failure == nil, awaitedVoters.isEmpty, unaskedVoters.isEmpty { unaskedVoters = proposal.nextVoters()[...] }
+        while failure == nil, !roles.asksInTurn || awaitedVoters.isEmpty, let voter = unaskedVoters.popFirst() {
+            do { try ask(voter) } catch { failure = error }
         }
         guard let failure else { return awaitedVoters.isEmpty }
         abort()
@@ -163,17 +170,16 @@ struct TwoPhaseCommit<Subject: Proposal> {
         throw failure
     }
 
-    private mutating func askNextVoter() throws(AttemptFailure) {
-        let node = roles.voters[nextVoter]
+    private mutating func ask(_ voter: Int) throws(AttemptFailure) {
+        let node = roles.voters[voter]
         try transport.requireLink(to: node)
-        transport.send(proposal.voteRequest(for: nextVoter, in: term), to: node)
+        transport.send(proposal.voteRequest(for: voter, in: term), to: node)
         if !holders.contains(node) { holders.append(node) }
-        awaitedVoters.append(nextVoter)
-        nextVoter += 1
+        awaitedVoters.append(voter)
     }
 
     private mutating func askForDecision(of home: NodeID) throws(AttemptFailure) {
-        assert(nextVoter == roles.voters.count && awaitedVoters.isEmpty, "only the votes of all allow a decision")
+        assert(unaskedVoters.isEmpty && awaitedVoters.isEmpty, "only the votes of all allow a decision")
         try transport.requireLink(to: home)
         transport.send(try proposal.decisionRequest(in: term, transport), to: home)
         phase = .deciding(home)
@@ -233,7 +239,12 @@ struct TwoPhaseCommit<Subject: Proposal> {
         }
         assert(isPreparing || roles.isRepeatable, "a timeout decides nothing")
         abort()
-        disconnect()
+        // The other nodes must still get the abort. Without it, they would have to ask a home that may be dead.
+        if case .voting = phase {
+            for voter in awaitedVoters { transport.disconnect(on: roles.voters[voter]) }
+        } else {
+            disconnect()
+        }
         throw .final(.timeout(reason: "a shard is paused, or another transaction has reserved its keys"))
     }
 

@@ -50,9 +50,9 @@ public struct Intent: Sendable {
     public let id: TransactionID
     public let participant: ParticipantID
     public let homeSlot: Int
-    public let commands: [ShardCommand]
+    public private(set) var commands: [ShardCommand]
     /// All locked keys, also those that are only copied or watched.
-    public let keys: [KeyName]
+    public private(set) var keys: [KeyName]
     public let coversShard: Bool
     /// When the keys were locked, in Unix milliseconds.
     public let time: Int64
@@ -83,6 +83,9 @@ public struct Intent: Sendable {
         version = 2
         effects = attempt.effects
     }
+
+    /// Gives up all commands but those of `work`.
+    mutating func shorten(to work: ShardWork) { (commands, keys) = (work.subtransaction.commands, work.keys) }
 }
 
 /// A home's decision to commit.

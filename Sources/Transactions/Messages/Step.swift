@@ -16,6 +16,7 @@ public enum Step: Sendable {
     case abort(TransactionID, isAnswered: Bool)
     case forget(TransactionID, isAnswered: Bool)
     case tentative(TentativeStep)
+    case run(RunStep)
 
     public struct Prepare: Sendable {
         public enum Mode: Int, Sendable {
@@ -132,6 +133,7 @@ extension Step: WireValue {
         case 5: self = try .abort(reader.value(), isAnswered: reader.flag())
         case 6: self = try .forget(reader.value(), isAnswered: reader.flag())
         case 7: self = .tentative(try reader.value())
+        case 8: self = .run(try reader.value())
         default: throw MalformedMessage()
         }
     }
@@ -152,6 +154,7 @@ extension Step: WireValue {
             writer.variant(6, id)
             writer.flag(isAnswered)
         case .tentative(let step): writer.variant(7, step)
+        case .run(let step): writer.variant(8, step)
         }
     }
 }

@@ -24,9 +24,11 @@ public enum StepAnswer: Sendable {
     case later(String, isError: Bool)
     /// The error for the client.
     case refused(String)
-    // Only a `TentativeStep` gets the last two.
+    // Only a `TentativeStep` gets the next two.
     case ran(CallResult)
     case outOfMemory
+    /// The vote on a run; nil if the shard has taken all its commands.
+    case prepared(upTo: RunCut?)
 
     public struct Vote: Sendable {
         public var transfers: [KeyTransfer] = []
@@ -70,6 +72,7 @@ extension StepAnswer: WireValue {
         case 10: self = .refused(try reader.string().text)
         case 11: self = .ran(try reader.value())
         case 12: self = .outOfMemory
+        case 13: self = .prepared(upTo: try reader.optional())
         default: throw MalformedMessage()
         }
     }
@@ -96,6 +99,9 @@ extension StepAnswer: WireValue {
             writer.text(error)
         case .ran(let result): writer.variant(11, result)
         case .outOfMemory: writer.number(12)
+        case .prepared(let cut):
+            writer.number(13)
+            writer.optional(cut)
         }
     }
 }

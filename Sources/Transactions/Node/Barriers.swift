@@ -12,6 +12,7 @@ struct Barriers {
     fileprivate var holds: [Int64: Int64] = [:]
 
     func closes(_ locks: LockSet) -> Bool { closedSlots.values.contains { locks.touches($0) } }
+    func closes(slot: Int) -> Bool { !closedSlots.isEmpty && closedSlots.values.contains { $0.contains(slot) } }
     func holdsDecisions(at now: Int64) -> Bool { holds.values.contains { now < $0 } }
 
     func allowsHome(in slot: Int, at now: Int64) -> Bool {

@@ -42,6 +42,10 @@ struct LockQueue {
 
     func isLocked(_ locks: LockSet) -> Bool { locked.overlaps(locks) }
 
+    func isLockedOrAwaited(_ hash: UInt64, in slot: Int) -> Bool {
+        locked.covers(hash, in: slot) || awaited.covers(hash, in: slot)
+    }
+
     /// Returns whether the keys may be used or locked now. If not, a waiter that `waits` gets or keeps a place.
     mutating func admit(_ locks: LockSet, for waiter: SessionAddress, holds: Bool, waits: Bool, at now: Int64) -> Bool {
         assert(tickets.count == queue.count, "a session waits in one place")

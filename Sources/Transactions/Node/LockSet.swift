@@ -96,6 +96,10 @@ struct LockCounts {
             || locks.wholeSlots.contains { keySlots.contains(UInt64($0)) }
     }
 
+    func covers(_ hash: UInt64, in slot: Int) -> Bool {
+        everythingCount > 0 || hashes.contains(hash) || wholeSlots.contains(UInt64(slot))
+    }
+
     mutating func add(_ locks: LockSet) { change(by: 1, locks) }
     mutating func remove(_ locks: LockSet) { change(by: -1, locks) }
 

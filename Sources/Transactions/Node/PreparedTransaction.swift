@@ -16,8 +16,10 @@ public struct PreparedTransaction: Sendable {
     var isStuck = false
     /// The nodes that may have its decision. Empty until the next tick.
     var homeShard: [NodeID] = []
-    /// The memory of a script's drafts and effects.
+    /// The memory of a script's drafts and effects, or of a run's commands.
     var byteCount = 0
+    /// Whether it is a run of a pipeline. A replica or a file does not know that.
+    var isRun = false
     /// Set while its script is slow.
     var busyText: String?
     /// Whether it is a script that has not voted. Its locks outlast a slot map that changes only other slots.

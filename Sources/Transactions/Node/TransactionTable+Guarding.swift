@@ -20,7 +20,7 @@ extension TransactionTable: KeyGuard {
         guard !locks.isEmpty else { return .run }
         switch admit(locks, for: work.session.sessionAddress, waits: true, until: shard.lockDeadline, at: shard.now) {
         case .admitted: break
-        case .blocked, .closed: return .postpone(.lock)
+        case .blocked, .blockedByRun, .closed: return .postpone(.lock)
         case .stuck(let blocker):
             if let busyText = blocker.busyText { return .refuse(CommandRefusal(.slowScript, busyText)) }
             return .refuse(CommandRefusal(.keysInUse, Self.timeoutText + blocker.reason(on: shard)))

@@ -7,7 +7,7 @@ internal import ApusProtocol
 internal import Synchronization
 
 extension TransactionTable {
-    /// The memory of the open scripts. It is freed in a moment, so it must evict no key.
+    /// The memory of the open scripts and runs. It is freed in a moment, so it must evict no key.
     public var tentativeByteCount: Int {
         isActive ? state.withLock { $0.prepared.values.reduce(0) { $0 + $1.byteCount } } : 0
     }
@@ -24,7 +24,7 @@ extension TransactionTable {
             guard !added.isEmpty else { return .admitted }
             guard !state.barriers.closes(added) else { return .closed }
             guard state.skipsLocks || state.lockQueue.mayExtend(state.prepared.values[index].locks, by: added) else {
-                return .blocked
+                return state.obstacle(to: added)
             }
             state.lockQueue.extend(by: added)
             if state.prepared.values[index].isStuck {

@@ -12,6 +12,7 @@ public final class TransactionTable: Sendable {
     struct State {
         var lockQueue = LockQueue()
         var stuck = StuckLocks()
+        var runs = RunLocks()
         var prepared: [TransactionID: PreparedTransaction] = [:]
         var home: DecisionTable
         var keptReplies = KeptReplies()
@@ -45,6 +46,8 @@ public final class TransactionTable: Sendable {
         case admitted
         /// The keys are locked, or others wait for them.
         case blocked
+        /// Only runs of pipelines have the keys. They wait for no lock, so it is safe to wait for them.
+        case blockedByRun
         /// A stuck transaction has one of the keys.
         case stuck(Blocker)
         /// A slot is about to move.
@@ -99,8 +102,9 @@ public final class TransactionTable: Sendable {
         change { state in
             guard !state.skipsLocks else { return .admitted }
             guard let blocker = state.stuck.blocker(of: locks) else {
-                return state.lockQueue.admit(locks, for: waiter, holds: false, waits: waits, at: now)
-                    ? .admitted : .blocked
+                if state.lockQueue.admit(locks, for: waiter, holds: false, waits: waits, at: now) { return .admitted }
+                for hash in locks.hashes where state.runs.has(hash) { state.runs.noteConflict(on: hash, at: now) }
+                return .blocked
             }
             guard let deadline, now < deadline, blocker.busyText == nil else { return .stuck(blocker) }
             state.stuck.park(waiter, until: deadline)
@@ -129,12 +133,18 @@ public final class TransactionTable: Sendable {
             } else if let blocker = state.stuck.blocker(of: locks) {
                 return .stuck(blocker)
             } else if !state.lockQueue.admit(locks, for: waiter, holds: true, waits: waits, at: now) {
-                return .blocked
+                return waits || prepared.isRun ? .blocked : state.obstacle(to: locks)
             }
-            state.prepared[prepared.intent.id] = prepared
-            context.pinnedKeys.add(1, locks)
+            keep(prepared, in: &state)
             return .admitted
         }
+    }
+
+    /// Its keys must be locked already.
+    func keep(_ prepared: PreparedTransaction, in state: inout State) {
+        state.prepared[prepared.intent.id] = prepared
+        context.pinnedKeys.add(1, prepared.locks)
+        if prepared.isRun { state.runs.add(1, prepared) }
     }
 
     public func prepared(_ id: TransactionID) -> PreparedTransaction? { state.withLock { $0.prepared[id] } }
@@ -152,9 +162,10 @@ public final class TransactionTable: Sendable {
         }
     }
 
-    private func release(_ id: TransactionID, in state: inout State, at now: Int64) -> Bool {
+    func release(_ id: TransactionID, in state: inout State, at now: Int64) -> Bool {
         guard let prepared = state.prepared.removeValue(forKey: id) else { return false }
         if prepared.isStuck { state.stuck.remove(prepared) }
+        if prepared.isRun { state.runs.add(-1, prepared) }
         state.lockQueue.release(prepared.locks, at: now)
         context.pinnedKeys.add(-1, prepared.locks)
         if prepared.locks.isEverything { context.pinnedKeys.delayExpiry(from: nil) }
@@ -234,15 +245,8 @@ public final class TransactionTable: Sendable {
                 var locks = LockSet()
                 locks.isEverything = intent.coversShard
                 for key in intent.keys { key.bytes.withBytes { locks.add(context.partitions.key($0)) } }
-                state.prepared[intent.id] = PreparedTransaction(
-                    intent,
-                    locks,
-                    heldUnder: nil,
-                    at: now,
-                    timeoutMilliseconds: 0
-                )
                 state.lockQueue.lock(locks)
-                context.pinnedKeys.add(1, locks)
+                keep(PreparedTransaction(intent, locks, heldUnder: nil, at: now, timeoutMilliseconds: 0), in: &state)
             case .release(let id): _ = release(id, in: &state, at: now)
             case .decision(let decision): state.home.keep(decision, at: now)
             case .forget(let id): _ = state.home.forget(id)

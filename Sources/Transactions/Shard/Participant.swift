@@ -16,6 +16,11 @@ package final class Participant {
     var attempt: TransactionID?
     var readSet: ReadSet?
     var openAttempt: OpenAttempt?
+    /// When the present step first had to wait, in steady milliseconds.
+    private var waitStart: Int64?
+
+    /// A step waits so long for something that usually ends at once, while other shards hold locks for it.
+    private static let shortWaitMilliseconds: Int64 = 100
 
     package init(_ session: Session, _ shard: ShardAccess, _ table: TransactionTable) {
         self.session = session
@@ -47,12 +52,14 @@ package final class Participant {
         let start = reply.mark
         switch Result(catching: { () throws(StepError) in try take(step) }) {
         case .success(let answer), .failure(.answer(let answer)):
+            waitStart = nil
             if reply.mark == start { reply.array(0) }
             answer.write(to: reply)
             if !step.isAnswered { reply.rewind(to: mark) } else if answer.dependsOnData { shard.noteUseOfData() }
             return nil
         case .failure(.wait(let reason)):
             assert(reply.mark == start, "a step that waits has run no command")
+            waitStart = waitStart ?? shard.now
             return reason
         }
     }
@@ -67,8 +74,11 @@ package final class Participant {
         case .abort(let id, _): try abort(id)
         case .forget(let id, _): try forget(id)
         case .tentative(let step): try take(step)
+        case .run(let step): try take(step)
         }
     }
+
+    var hasWaitedLong: Bool { shard.now - (waitStart ?? shard.now) >= Self.shortWaitMilliseconds }
 
     // MARK: The node
 
@@ -127,6 +137,7 @@ package final class Participant {
         switch result {
         case .admitted: break
         case .blocked: throw waits ? .wait(.lock) : .answer(.conflict)
+        case .blockedByRun: throw hasWaitedLong ? .answer(.conflict) : .wait(.busy)
         case .stuck(let blocker):
             throw blocker.busyText.map { .answer(.refused($0)) } ?? .later(blocker.reason(on: shard))
         case .closed: throw .later("its slot is moving")

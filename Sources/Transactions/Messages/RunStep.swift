@@ -1,0 +1,60 @@
+// The steps of a run of a pipeline (docs/internals/pipelines.md). They need `ClusterFeature.pipelineRuns`.
+//
+// A command is named by its index in the run. An `end` is the index of the first command that does not belong to it.
+
+internal import ApusProtocol
+
+public enum RunStep: Sendable {
+    /// Prepares the commands up to the first one that cannot run at once. It never waits for a lock.
+    case prepare(Step.Prepare)
+    /// Drops the commands from `end` on, because another shard has not taken that one.
+    case shorten(TransactionID, end: Int)
+    /// The home runs the commands that it has prepared, up to `end`.
+    case decide(TransactionID, HomeTerm, participants: [ParticipantID], end: Int)
+}
+
+/// The command at which a shard has stopped preparing a run.
+public struct RunCut: Equatable, Sendable {
+    package let end: Int
+    /// Whether others often want one of its keys, so that it should stay out of runs for a while.
+    package let isContended: Bool
+}
+
+// MARK: - Encoding
+
+extension RunStep: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        switch try reader.number() {
+        case 0: self = .prepare(try reader.value())
+        case 1: self = try .shorten(reader.value(), end: reader.number())
+        case 2: self = try .decide(reader.value(), reader.value(), participants: reader.list(), end: reader.number())
+        default: throw MalformedMessage()
+        }
+    }
+
+    func write(to writer: inout WireWriter) {
+        switch self {
+        case .prepare(let request): writer.variant(0, request)
+        case .shorten(let id, let end):
+            writer.variant(1, id)
+            writer.number(end)
+        case .decide(let id, let term, let participants, let end):
+            writer.variant(2, id)
+            writer.value(term)
+            writer.list(participants)
+            writer.number(end)
+        }
+    }
+}
+
+extension RunCut: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        end = try reader.number()
+        isContended = try reader.flag()
+    }
+
+    func write(to writer: inout WireWriter) {
+        writer.number(end)
+        writer.flag(isContended)
+    }
+}

@@ -1,0 +1,47 @@
+// The locks of runs of pipelines, which take the keys that are free, and never wait for others.
+
+internal import ApusEngine
+internal import ApusKeyspace
+internal import Synchronization
+
+extension TransactionTable {
+    /// The memory of the prepared runs.
+    var runByteCount: Int { state.withLock { $0.runs.byteCount } }
+
+    /// Returns the place in `locks` of the first key that a run may not have now.
+    func firstObstacle(toRunOn locks: LockSet, keyCount: Int, at now: Int64) -> (index: Int, isContended: Bool)? {
+        state.withLock { state in
+            for index in 0..<keyCount {
+                let (hash, slot) = (locks.hashes[index], locks.keySlots[index])
+                if state.runs.isContended(hash, at: now) { return (index, true) }
+                if state.barriers.closes(slot: slot) { return (index, false) }
+                guard !state.skipsLocks, state.lockQueue.isLockedOrAwaited(hash, in: slot) else { continue }
+                state.runs.noteConflict(on: hash, at: now)
+                return (index, state.runs.isContended(hash, at: now))
+            }
+            return nil
+        }
+    }
+
+    /// Replaces a prepared run by its first commands, whose keys stay locked. Returns false if it has ended.
+    func shorten(to shorter: PreparedTransaction, at now: Int64) -> Bool {
+        change { state in
+            guard state.prepared[shorter.intent.id] != nil else { return false }
+            state.lockQueue.lock(shorter.locks)
+            _ = release(shorter.intent.id, in: &state, at: now)
+            keep(shorter, in: &state)
+            return true
+        }
+    }
+}
+
+extension TransactionTable.State {
+    /// Tells why the holder of other locks cannot have these now.
+    func obstacle(to locks: LockSet) -> TransactionTable.LockResult {
+        guard !locks.isEverything, locks.wholeSlots.isEmpty, stuck.blocker(of: locks) == nil else { return .blocked }
+        let isOnlyRuns = zip(locks.hashes, locks.keySlots).allSatisfy {
+            runs.has($0) || !lockQueue.isLockedOrAwaited($0, in: $1)
+        }
+        return isOnlyRuns ? .blockedByRun : .blocked
+    }
+}
