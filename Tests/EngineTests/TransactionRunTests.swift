@@ -53,6 +53,30 @@ import Testing
         #expect(run.run()?.finding.contains("in the cut at") == true)
     }
 
+    @Test(arguments: [Episode(.none, .init(.source, .crash)), Episode(.migration, .init(.target, .restart))])
+    func `keep the order of pipelines that travel as runs`(episode: Episode) {
+        var (runCount, shortenedCount) = (0, 0)
+        for seed in 10..<14 as Range<UInt64> {
+            var run = DataRun(seed: seed, size: .small, episode: episode, transactions: .isolated)
+
+            let failure = run.run()
+
+            #expect(failure == nil, "\(failure?.description ?? "")")
+            runCount += run.runCounts.all
+            shortenedCount += run.runCounts.shortened
+        }
+        #expect(runCount > 0 && shortenedCount > 0)
+    }
+
+    @Test func `show pipelines out of order if all writes leave at once`() {
+        let isFound = (0..<12 as Range<UInt64>).contains { seed in
+            var run = DataRun(seed: seed, size: .small, episode: Episode(.migration), transactions: .withoutOrder)
+            return run.run()?.finding.contains("a pipeline is out of order") ?? false
+        }
+
+        #expect(isFound)
+    }
+
     @Test func `are torn without locks`() {
         let isFound = (0..<12 as Range<UInt64>).contains { seed in
             var run = DataRun(

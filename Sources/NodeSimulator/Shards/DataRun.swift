@@ -21,6 +21,8 @@ public struct DataRun {
         case none, isolated
         /// No command waits for reserved keys. The checks must notice that.
         case withoutLocks
+        /// All writes of a pipeline leave at once. The checks must notice that.
+        case withoutOrder
         /// One node poses as Apus 1.1, so that scripts run on copies of their keys.
         case besideApus11
         /// They must also be whole in each cut of the logs, which needs the clock in the messages.
@@ -87,6 +89,8 @@ public struct DataRun {
     /// The transactions whose clients have got their replies.
     public var transactionCount: Int { transactionCounts.values.reduce(0, +) }
     public var transactionCounts: [RequestForm: Int] { data.transactions?.doneCounts ?? [:] }
+    /// The runs of pipelines, and those among them that were cut short.
+    public var runCounts: (all: Int, shortened: Int) { data.transactions?.runCounts ?? (0, 0) }
 
     /// Returns the first failure; nil if there was none.
     public mutating func run() -> FaultRun.Failure? {

@@ -1,10 +1,13 @@
-// Clients that append one number to the lists of several shards at once, or read several lists at once.
+// Clients that append one number to the lists of several shards at once, or read several lists at once, or append
+// a series of numbers in a pipeline.
 //
 // They use the server's own gateway, with MULTI and with scripts. The numbers are negative, unlike those of single writes.
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusProtocol
 internal import ApusSimulator
 internal import ApusTransactions
@@ -17,6 +20,12 @@ final class SimulatedTransactions {
         let keys: [ListKey]
         /// Nil for a read.
         let number: Int?
+    }
+
+    private struct PipeliningClient {
+        let connection: SimulatedClient
+        let entry: Int
+        let writes: [SimulatedPipelines.Write]
     }
 
     private struct Append {
@@ -34,31 +43,38 @@ final class SimulatedTransactions {
     var isBusy = false
     /// The transactions whose clients have got their replies.
     private(set) var doneCounts: [RequestForm: Int] = [:]
+    /// The runs that the pipelines have taken, and those among them that were cut short.
+    private(set) var runCounts = (all: 0, shortened: 0)
     private var clients: [Client] = []
+    private var pipeliner: PipeliningClient?
+    private var pipelines = SimulatedPipelines()
     private var appends: [Int: Append] = [:]
     private var findings: [String] = []
     private let gateways: DataGateways
-    private let skipsLocks: Bool
+    private let kind: DataRun.Transactions
     private let forms: [RequestForm]
 
     init(in cluster: DataCluster, kind: DataRun.Transactions) {
         gateways = DataGateways(cluster)
-        skipsLocks = kind == .withoutLocks
+        self.kind = kind
         // Drafts rely on locks, so the run without them has no scripts.
-        let scripts = skipsLocks ? [] : RequestForm.allCases.filter { $0.declaresKeys || kind != .besideApus11 }
+        let scripts =
+            kind == .withoutLocks ? [] : RequestForm.allCases.filter { $0.declaresKeys || kind != .besideApus11 }
         forms = [.multi] + scripts
     }
 
     /// Whether no client waits, and no node has a record.
     func isQuiet(in cluster: DataCluster) -> Bool {
-        clients.isEmpty && cluster.simulation.running.allSatisfy { cluster[$0].transactions.records.isEmpty }
+        clients.isEmpty && pipeliner == nil
+            && cluster.simulation.running.allSatisfy { cluster[$0].transactions.records.isEmpty }
     }
 
     func step(in cluster: DataCluster, awake: [Int]) {
         gateways.followProcesses()
         if isBusy, clients.count < Self.clientCount, let entry = awake.randomElement(using: &cluster.random) {
-            if skipsLocks { for number in awake { cluster[number].transactions.skipLocks(true) } }
-            begin(on: entry, in: cluster)
+            if kind == .withoutLocks { for number in awake { cluster[number].transactions.skipLocks(true) } }
+            let mayPipeline = pipeliner == nil && kind != .withoutLocks && Bool.random(using: &cluster.random)
+            if mayPipeline { beginPipeline(on: entry, in: cluster) } else { begin(on: entry, in: cluster) }
         }
         guard !isIdle(cluster) else { return }
         for _ in 0..<Int.random(in: 1...4, using: &cluster.random) { gateways.turn(awake) }
@@ -70,10 +86,13 @@ final class SimulatedTransactions {
             gateways.workers[client.entry]?.close(client.connection.session)
             return true
         }
+        if pipeliner?.connection.isWaiting == false, let client = pipeliner.take() {
+            endPipeline(of: client, at: cluster.simulation.now)
+        }
     }
 
     private func isIdle(_ cluster: DataCluster) -> Bool {
-        clients.isEmpty && !cluster.processes.contains { $0.data.transactions.isActive }
+        clients.isEmpty && pipeliner == nil && !cluster.processes.contains { $0.data.transactions.isActive }
     }
 
     // MARK: Clients
@@ -107,24 +126,67 @@ final class SimulatedTransactions {
         var scanner = ReplyScanner()
         var reply = replies
         while let range = try? scanner.next(in: replies) { reply = replies[range] }
-        var isCommitted: Bool?
         if !reply.isError {
-            isCommitted = true
             doneCounts[client.form, default: 0] += 1
-            let lists = (client.number == nil ? reply.elements : []).map {
+            let numbers = (client.number == nil ? reply.elements : []).map {
                 $0.elements.compactMap { Int($0.string.text) }
             }
-            findings += contradictions(in: Array(zip(client.keys, lists))).prefix(1).map {
-                "\(now): a read shows that \($0)"
-            }
-        } else if reply.begins(with: "-ERR The transaction is committed") {
-            isCommitted = true
-        } else if Self.timeouts.contains(where: reply.begins) {
-            isCommitted = false
-        } else if !reply.begins(with: "-ERR The outcome of the write is unknown") {
-            findings.append("\(now): a transaction (\(client.form)) has ended with \(reply.headLine.text)")
+            let lists = zip(client.keys, numbers).map { (key: $0, numbers: $1) }
+            findings += contradictions(in: lists).prefix(1).map { "\(now): a read shows that \($0)" }
+            pipelines.noteRead(of: lists)
         }
+        let isCommitted = isCommitted(after: reply, to: "a transaction (\(client.form))", at: now)
         if let number = client.number { appends[number]?.isCommitted = isCommitted }
+    }
+
+    /// Returns nil if the client cannot know.
+    private func isCommitted(after reply: Bytes, to request: String, at now: Moment) -> Bool? {
+        if !reply.isError || reply.begins(with: "-ERR The transaction is committed") { return true }
+        if Self.timeouts.contains(where: reply.begins) { return false }
+        if !reply.begins(with: "-ERR The outcome of the write is unknown") {
+            findings.append("\(now): \(request) has ended with \(reply.headLine.text)")
+        }
+        return nil
+    }
+
+    // MARK: Pipelines
+
+    private func beginPipeline(on entry: Int, in cluster: DataCluster) {
+        guard let worker = gateways.workers[entry] else { return }
+        worker.gateway.settings.runs = .always
+        if kind == .withoutOrder { worker.gateway.settings.consistency = .perKey }
+        worker.gateway.resetStatistics()
+        let writes = (0..<Int.random(in: 3...9, using: &cluster.random)).map { _ in
+            let write = (
+                key: cluster.keys.randomElement(using: &cluster.random) ?? cluster.keys[0], number: -1 - appends.count
+            )
+            appends[write.number] = Append(keys: [write.key])
+            return write
+        }
+        pipelines.add(writes)
+        pipeliner = PipeliningClient(connection: worker.connect(), entry: entry, writes: writes)
+        pipeliner?.connection.send(writes.map { ListCommand.push($0.number, to: $0.key.name).line })
+    }
+
+    private func endPipeline(of client: PipeliningClient, at now: Moment) {
+        guard !client.connection.isClosed else { return pipelines.noteLostEntry(of: client.writes) }
+        client.connection.receive().withBytes { replies in
+            var scanner = ReplyScanner()
+            for write in client.writes {
+                guard let range = try? scanner.next(in: replies) else {
+                    return findings.append("\(now): a pipeline lacks a reply")
+                }
+                appends[write.number]?.isCommitted = isCommitted(
+                    after: replies[range],
+                    to: "a write of a pipeline",
+                    at: now
+                )
+            }
+        }
+        guard let worker = gateways.workers[client.entry] else { return }
+        runCounts.all += worker.gateway.counters.runCount
+        runCounts.shortened += worker.gateway.counters.shortenedRunCount
+        worker.close(client.connection.session)
     }
 
     // MARK: Checks
@@ -133,7 +195,7 @@ final class SimulatedTransactions {
     func check(_ lists: [(key: ListKey, numbers: [Int])]) -> [String] {
         let present = Set(lists.flatMap(\.numbers))
         let wrong = appends.filter { $1.isCommitted == !present.contains($0) }.keys.sorted()
-        return findings + contradictions(in: lists)
+        return findings + contradictions(in: lists) + pipelines.check(lists) { appends[$0]?.isCommitted == true }
             + wrong.map {
                 "the transaction \($0) is \(present.contains($0) ? "applied, although it was refused" : "lost")"
             }
