@@ -24,6 +24,7 @@ SETTINGS = {
     "gateway-timeout": 30_000,
     "gateway-consistency": "strict",
     "gateway-copy-limit": "16mb",
+    "gateway-pipeline-runs": "auto",
     "cluster-node-timeout": 10_000,
     "notify-keyspace-events": "",
     "rdb-key-save-delay": 0,

@@ -13,7 +13,7 @@ import pytest
 import differential
 import test_all_types
 import test_redis8_mode
-from gateways import SharedCluster, counter, shard_of
+from gateways import Repeater, SharedCluster, counter, shard_of
 from wire import Error, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -222,6 +222,43 @@ def test_random_programs_have_the_same_effects_as_in_redis(cluster, start, consi
     reads = [["KEYS", "*"], *(words for key in KEYS for words in test_all_types.reads_of(key))]
     contest.check([words for database in DATABASES for words in (["SELECT", str(database)], *reads)], history)
     assert counter(entry, "transactions") > differential.ROUNDS
+    for shard, primary in enumerate(cluster.primaries):
+        digest = ("DEBUG", "DIGEST", "WITHTIMES")
+        wait_for_value(primary.call(*digest), partial(cluster.replica(shard).call, *digest))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("version", [2, 3])
+def test_long_pipelines_with_errors_and_hot_keys_have_the_same_effects_as_in_redis(cluster, start, version):
+    redis = start("redis8", *OPTIONS)
+    single = start("apus", *OPTIONS, *test_redis8_mode.MODE, "--notify-keyspace-events", "KA")
+    cluster.configure("gateway-pipeline-runs", "always", "notify-keyspace-events", "KA")
+    entry = cluster.primaries[0] if version == 2 else cluster.replica(1)
+    finder, theirs = (cluster.connections.enter_context(node.wire()) for node in (redis, single))
+    ours, rival = cluster.connect(cluster.primaries[2]), cluster.connect(cluster.replica(2))
+    for subscriber in ours, theirs, cluster.connections.enter_context(redis.wire()):
+        subscriber.call("PSUBSCRIBE", "*")
+    program, contest, history = Program(finder), Contest((entry.gateway, redis), version), []
+    stream = differential.Stream(single, version)
+    cluster.connections.callback(contest.close)
+    cluster.connections.callback(stream.close)
+    filling, runs = from_templates(FILLING), counter(entry, "pipeline_runs")
+
+    def lock_keys(number):
+        # These runs change nothing, but cut the others short wherever they meet.
+        keys = [KEYS[(number + 7 * place) % len(KEYS)] for place in range(3)]
+        rival.pipeline([["PEXPIREAT", key, 1, "GT"] for key in keys])
+
+    with Repeater(lock_keys):
+        for _ in range(differential.ROUNDS):
+            commands = [program.step() if program.random.random() < 0.3 else filling(program) for _ in range(200)]
+            contest.check(commands, history)
+            stream.exchange(commands)
+            assert messages(ours, [node.gateway for node in cluster.primaries]) == messages(theirs, [single])
+
+    assert counter(entry, "pipeline_runs") - runs > differential.ROUNDS
+    reads = [["KEYS", "*"], *(words for key in KEYS for words in test_all_types.reads_of(key))]
+    contest.check([words for database in DATABASES for words in (["SELECT", str(database)], *reads)], history)
     for shard, primary in enumerate(cluster.primaries):
         digest = ("DEBUG", "DIGEST", "WITHTIMES")
         wait_for_value(primary.call(*digest), partial(cluster.replica(shard).call, *digest))
