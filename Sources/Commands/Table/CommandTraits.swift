@@ -35,6 +35,8 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let keepsCaching = CommandTraits(rawValue: 1 << 9)
     /// Later commands use the database that its first argument names.
     public static let selectsDatabase = CommandTraits(rawValue: 1 << 10)
+    /// Its effect depends on what its connection has prepared, so no other session can run it in its place.
+    public static let needsItsConnection = CommandTraits(rawValue: 1 << 29)
 
     // MARK: Keys
 

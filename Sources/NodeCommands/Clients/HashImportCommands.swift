@@ -45,6 +45,7 @@ enum HashImportCommands {
         arity: .atLeast(5),
         keys: .one(at: 2, [.overwrite, .update]),
         flags: [.write, .denyoom],
+        traits: .needsItsConnection,
         group: .hash,
         since: "8.10.0",
         complexity: "O(N) where N is the number of fields",

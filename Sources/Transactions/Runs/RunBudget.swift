@@ -53,7 +53,9 @@ extension Command {
         }
         guard !keys.isEmpty, !usesOtherDatabases,
             flags.isDisjoint(with: [.blocking, .admin, .protected, .noMulti, .runsScript]),
-            traits.isDisjoint(with: [.takesSize, .migratesKeys, .hasCursorAsKey, .queriesAllShards])
+            traits.isDisjoint(with: [
+                .takesSize, .needsItsConnection, .migratesKeys, .hasCursorAsKey, .queriesAllShards,
+            ])
         else { return false }
         // A command that combines keys can store any number of copies.
         if case .split = routing { return true }
