@@ -50,10 +50,12 @@ struct SecretChange: Sendable {
     }
 
     /// Counts a link that was closed, because its other end does not have the secret.
-    func refuseLink(_ id: LinkID, _ core: inout ClusterCore) {
+    func refuseLink(_ id: LinkID, hasHungUp: Bool = false, _ core: inout ClusterCore) {
         guard core.links.contains(id) else { return }
         core.outbox.statistics.refusedLinks += 1
-        core.warn(about: id, "the other end has not shown the same cluster-secret")
+        let doubt =
+            hasHungUp ? ", and has hung up. It has another secret or none, or this node has answered too slowly" : ""
+        core.warn(about: id, "the other end has not shown the same cluster-secret" + doubt)
         core.linkClosed(id)
     }
 }

@@ -11,7 +11,9 @@ public enum ClusterEvent: Sendable {
     /// More bytes wait to be sent on a link than `cluster-link-sendbuf-limit` allows.
     case linkOverflowed(LinkID)
     /// The caller has closed a link, because its other end has not shown the `cluster-secret`.
-    case linkRefused(LinkID)
+    ///
+    /// - Parameter hasHungUp: whether the other end has closed the link before its proof.
+    case linkRefused(LinkID, hasHungUp: Bool = false)
     /// The other end has shown only a former secret, or none. This comes before `linkConnected` and `received`.
     case linkHasFormerSecret(LinkID)
     /// This node has another secret now, which the other ends of these links have not shown.

@@ -76,7 +76,7 @@ public struct ClusterState: Sendable {
             membership.linkConnected(link, localIP: localIP, secretChange, &core)
         case .linkClosed(let link): core.linkClosed(link)
         case .linkOverflowed(let link): core.linkOverflowed(link)
-        case .linkRefused(let link): secretChange.refuseLink(link, &core)
+        case .linkRefused(let link, let hasHungUp): secretChange.refuseLink(link, hasHungUp: hasHungUp, &core)
         case .linkHasFormerSecret(let link): if core.links.contains(link) { core.links[link].hasFormerSecret = true }
         case .secretChanged(let outdated): secretChange.begin(outdating: outdated, &core)
         case .holdsKeys(let holdsKeys): core.keyReport.holdsKeys = holdsKeys

@@ -146,16 +146,16 @@ final class BusNetwork: @unchecked Sendable {
         if let error = socket.transport.tls?.error { node.log.verbose("Cluster bus: \(error)") }
         if socket.session?.isEstablished == false {
             // A node without a secret closes the link when it gets the greeting.
-            guard let address = socket.address, secrets.allowsPlainLinks else { return refuse(link) }
+            guard let address = socket.address, secrets.allowsPlainLinks else { return refuse(link, hasHungUp: true) }
             plainAddresses.insert(address)
         }
         close(link)
         report(.linkClosed(link))
     }
 
-    private func refuse(_ link: LinkID) {
+    private func refuse(_ link: LinkID, hasHungUp: Bool = false) {
         close(link)
-        report(.linkRefused(link))
+        report(.linkRefused(link, hasHungUp: hasHungUp))
     }
 
     /// Closes a link and returns false if its certificate is not that of a member.
