@@ -102,6 +102,8 @@ public final class Evictor {
                 break
             }
         }
+        // Another worker or an import may have taken the room that the cooler had just found to be enough.
+        if room == .exhausted, executor.settings.hasColdValues, executor.cooler.makeRoom().makesRoom { return .waiting }
         core.memory.noteExceeded(room != .enough, at: executor.host.monotonicNanoseconds)
         return room
     }
