@@ -8,12 +8,13 @@ public struct ArchiveSettings: Equatable, Sendable {
     public var encryptionKeyFile = ""
     public var spoolFolder = "archive-spool"
     public var spoolByteLimit = 1 << 30
-    var interval = "5"
+    /// The spool asks for it after each write of the log, so it is not parsed then.
+    public private(set) var intervalMilliseconds: Int64 = 5000
+    var interval = "5" { didSet { intervalMilliseconds = Self.milliseconds(interval) ?? 0 } }
     var retention = "7d"
 
     public init() {}
 
-    public var intervalMilliseconds: Int64 { Self.milliseconds(interval) ?? 0 }
     public var retentionMilliseconds: Int64 { Self.milliseconds(retention) ?? 0 }
 
     /// Reads a number of seconds, or a number with the unit `ms`, `s`, `m`, `h` or `d`.

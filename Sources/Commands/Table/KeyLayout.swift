@@ -58,12 +58,19 @@ public struct KeyLayout {
 
     /// Returns the words of a request that has only the keys with these numbers.
     public func words(_ whole: OwnedArguments, keys: [Int]) -> OwnedArguments {
-        let (arguments, words) = (whole.arguments, ArgumentVector(capacity: first + keys.count * 2 + 4))
-        return Array("\(keys.count)".utf8).withBytes { count in
+        withExtendedLifetime(whole) {
+            words(whole.arguments, keys: keys[...], using: ArgumentVector(capacity: first + keys.count * 2 + 4))
+        }
+    }
+
+    /// - Parameter words: scratch space, which a caller with many requests can keep.
+    public func words(_ arguments: Arguments, keys: ArraySlice<Int>, using words: ArgumentVector) -> OwnedArguments {
+        words.truncate(to: 0)
+        return (countPosition == nil ? [] : Array(String(keys.count).utf8)).withBytes { count in
             forEachPosition(of: keys, wordCount: arguments.count) {
                 words.append($0 == countPosition ? count : arguments[$0])
             }
-            return withExtendedLifetime(whole) { OwnedArguments(copying: words.slice(from: 0, count: words.count)) }
+            return OwnedArguments(copying: words.slice(from: 0, count: words.count))
         }
     }
 

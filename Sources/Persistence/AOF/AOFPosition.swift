@@ -27,5 +27,17 @@ public struct AOFPosition: Equatable, Sendable {
         self.init(history: String(words[0]), offset: offset, database: database)
     }
 
-    var line: [UInt8] { Self.prefix + Array("\(history) \(offset) \(database)\r\n".utf8) }
+    /// Each block has one, so it is made without a long string.
+    var line: [UInt8] {
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(96)
+        bytes += Self.prefix
+        bytes += history.utf8
+        for number in [offset, Int64(database)] {
+            bytes.append(UInt8(ascii: " "))
+            bytes += String(number).utf8
+        }
+        bytes += "\r\n".utf8
+        return bytes
+    }
 }

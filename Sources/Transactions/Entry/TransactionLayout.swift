@@ -152,7 +152,9 @@ struct TransactionLayout {
     func writeReplies(_ arrays: [[UInt8]], to output: ReplyBuffer) -> Bool {
         arrays.withEachBytes { arrays in
             var replies = arrays.map { $0.elements[...] }
-            guard replies.map(\.count) == parts.map(\.subtransaction.commands.count) else { return false }
+            guard replies.elementsEqual(parts, by: { $0.count == $1.subtransaction.commands.count }) else {
+                return false
+            }
             var merger = ReplyMerger()
             for (placed, own) in zip(placement.commands, pieces) {
                 merger.begin()

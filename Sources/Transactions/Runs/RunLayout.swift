@@ -34,6 +34,7 @@ package struct RunLayout {
     private var entries: [Entry] = []
     private var pieces: [Piece] = []
     private var keyNumbers: [Int] = []
+    private let scratch = ArgumentVector(capacity: 16)
     private var splitter = KeySplitter<(number: Int, slot: Int)>()
 
     package init(in database: Int, _ topology: Topology) { (self.database, self.topology) = (database, topology) }
@@ -59,12 +60,12 @@ package struct RunLayout {
 
     private mutating func split(_ command: Command, _ arguments: Arguments) {
         guard let layout = KeyLayout(command, arguments) else { preconditionFailure("the command cannot be split") }
-        let (map, whole) = (topology.map, OwnedArguments(copying: arguments))
+        let map = topology.map
         splitter.begin((0..<layout.count).lazy.map { ($0, hashSlot(of: arguments[layout.position(ofKey: $0)])) })
         while splitter.nextPart(areTogether: { map.owner(of: $0.slot) == map.owner(of: $1.slot) }) {
             let start = keyNumbers.count
-            keyNumbers += splitter.part.lazy.map(\.number)
-            let own = layout.words(whole, keys: Array(keyNumbers[start...]))
+            for key in splitter.part { keyNumbers.append(key.number) }
+            let own = layout.words(arguments, keys: keyNumbers[start...], using: scratch)
             pieces.append(Piece(part: add(own, to: splitter.part[0].slot), keys: start..<keyNumbers.count))
         }
     }
