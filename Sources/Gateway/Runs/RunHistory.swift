@@ -30,7 +30,7 @@ struct RunHistory {
     mutating func note(_ outcome: RunAttempt.Outcome, of ends: [Int], commandNumber: Int64) {
         let count = outcome.commandCount
         answeredByteCount = count > 0 ? ends[count - 1] : 0
-        isNextContended = outcome.cut?.isContended == true
+        isNextContended = outcome.cut?.reason == .contended
         let hasPaid = count == ends.count || count >= Self.profitableCommandCount
         failureCount = hasPaid ? max(0, failureCount - 1) : min(failureCount + 1, 7)
         guard count < ends.count else {
@@ -38,7 +38,9 @@ struct RunHistory {
             return
         }
         if outcome.cut != nil, !isNextContended { commandLimit = max(Self.leastCommandCount, (ends.count + count) / 2) }
-        // The command at the cut goes alone. After several failures, up to 4,096 more do.
+        // The holder of a lock has had the time of this run's commit, so the next run can begin with that command.
+        if outcome.cut?.reason == .locked, count > 0, failureCount < 3 { return }
+        // Otherwise it goes alone. After several failures, up to 4,096 more do.
         firstCommandNumber = commandNumber + (failureCount < 3 ? 1 : 1 << (2 * failureCount - 2))
     }
 }

@@ -15,9 +15,17 @@ public enum RunStep: Sendable {
 
 /// The command at which a shard has stopped preparing a run.
 public struct RunCut: Equatable, Sendable {
+    package enum Reason: Int, Sendable {
+        /// Another transaction has one of its keys for a moment.
+        case locked
+        /// Others often want one of its keys, which should stay out of runs for a while.
+        case contended
+        /// Its slot is moving, or it needs too much memory.
+        case unfit
+    }
+
     package let end: Int
-    /// Whether others often want one of its keys, so that it should stay out of runs for a while.
-    package let isContended: Bool
+    package let reason: Reason
 }
 
 // MARK: - Encoding
@@ -50,11 +58,11 @@ extension RunStep: WireValue {
 extension RunCut: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
         end = try reader.number()
-        isContended = try reader.flag()
+        reason = try reader.choice()
     }
 
     func write(to writer: inout WireWriter) {
         writer.number(end)
-        writer.flag(isContended)
+        writer.number(reason.rawValue)
     }
 }

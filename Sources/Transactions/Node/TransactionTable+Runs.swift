@@ -9,15 +9,15 @@ extension TransactionTable {
     var runByteCount: Int { state.withLock { $0.runs.byteCount } }
 
     /// Returns the place in `locks` of the first key that a run may not have now.
-    func firstObstacle(toRunOn locks: LockSet, keyCount: Int, at now: Int64) -> (index: Int, isContended: Bool)? {
+    func firstObstacle(toRunOn locks: LockSet, keyCount: Int, at now: Int64) -> (index: Int, reason: RunCut.Reason)? {
         state.withLock { state in
             for index in 0..<keyCount {
                 let (hash, slot) = (locks.hashes[index], locks.keySlots[index])
-                if state.runs.isContended(hash, at: now) { return (index, true) }
-                if state.barriers.closes(slot: slot) { return (index, false) }
+                if state.runs.isContended(hash, at: now) { return (index, .contended) }
+                if state.barriers.closes(slot: slot) { return (index, .unfit) }
                 guard !state.skipsLocks, state.lockQueue.isLockedOrAwaited(hash, in: slot) else { continue }
                 state.runs.noteConflict(on: hash, at: now)
-                return (index, state.runs.isContended(hash, at: now))
+                return (index, state.runs.isContended(hash, at: now) ? .contended : .locked)
             }
             return nil
         }

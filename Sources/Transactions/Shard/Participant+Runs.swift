@@ -131,7 +131,7 @@ extension Participant {
         let obstacle = table.firstObstacle(toRunOn: work.locks, keyCount: keyEnds.last ?? 0, at: shard.now)
         let count = obstacle.flatMap { obstacle in keyEnds.firstIndex { $0 > obstacle.index } } ?? keyEnds.count
         guard count < work.statements.count else { return nil }
-        return RunCut(end: work.subtransaction.commands[count].index, isContended: obstacle?.isContended == true)
+        return RunCut(end: work.subtransaction.commands[count].index, reason: obstacle?.reason ?? .unfit)
     }
 }
 
