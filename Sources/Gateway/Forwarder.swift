@@ -106,6 +106,7 @@ package final class Forwarder {
     func begin(_ job: any GatewayJob, commandCount: Int, byteCount: Int) {
         assert(self.job == nil, "a client has one job at a time")
         self.job = job
+        if !isOfNode { gateway.busyClientCount += 1 }
         start = (gateway.executor.host.monotonicNanoseconds, 0)
         startTime = gateway.now
         requestByteCount = byteCount
@@ -176,6 +177,8 @@ package final class Forwarder {
     }
 
     private func endJob() {
+        if job != nil, !isBlocked, !isOfNode { gateway.busyClientCount -= 1 }
+        assert(gateway.busyClientCount >= 0)
         job.take()?.end(self)
         (splitCommandNumber, repeatsReads) = (nil, false)
         cancelTimer()
@@ -186,7 +189,11 @@ package final class Forwarder {
         isBlocked = false
     }
 
-    func noteBlocked() { if !exchange(&isBlocked, with: true) { gateway.host.didBlock(session) } }
+    func noteBlocked() {
+        guard !exchange(&isBlocked, with: true) else { return }
+        if !isOfNode { gateway.busyClientCount -= 1 }
+        gateway.host.didBlock(session)
+    }
 
     /// Ends a blocking command with this error, or as if it had timed out. Returns false if none waits.
     package func unblock(error: String?) -> Bool {

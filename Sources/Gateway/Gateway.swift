@@ -18,6 +18,7 @@ package final class Gateway {
     private static let idleMilliseconds: Int64 = 10_000
     /// The next work then waits up to so long for the links to answer. A write to a dead owner would have an unknown outcome.
     private static let probeMilliseconds: Int64 = 250
+    private static let fastLinkNanoseconds: Int64 = 400_000
 
     @safe unowned(unsafe) let host: any GatewayHost
     let executor: Executor
@@ -40,6 +41,9 @@ package final class Gateway {
     /// The requests and replies that the jobs hold.
     var heldByteCount = 0
 
+    /// The clients whose jobs wait for other nodes, and not for keys.
+    var busyClientCount = 0
+
     private let seed: UInt64
     private(set) var topology: Topology
     private var outgoing: [NodeID: OutgoingLink] = [:]
@@ -61,6 +65,8 @@ package final class Gateway {
     /// Whether a link has opened or the members have changed, so that feeds may be missing somewhere.
     private var haveLinksChanged = false
     private(set) var isIdle = false
+    /// Whether a wait for a primary takes less time than the CPU that a run adds to a few dozen commands.
+    private(set) var hasFastLinks = false
     private var workTime: Int64?
     private var probeEnd: Int64?
 
@@ -203,6 +209,14 @@ package final class Gateway {
         outgoingByToken = Dictionary(uniqueKeysWithValues: links.outgoing.map { ($0.token, $0) })
     }
 
+    /// The longest round trip to a primary whose link is open, without the waits for busy workers.
+    private var roundTripNanoseconds: Int64 {
+        links.outgoing.reduce(0) { longest, link in
+            link.isOpen && link.multiplexer?.link != nil && topology.isPrimary(link.node)
+                ? max(longest, link.roundTrip.nanoseconds) : longest
+        }
+    }
+
     func linkDidOpen() { haveLinksChanged = true }
 
     func activate(_ link: OutgoingLink) { active.outgoing.append(link) }
@@ -302,6 +316,7 @@ package final class Gateway {
     package func tick() {
         coordination.tick()
         runObstacles.tick(at: now)
+        hasFastLinks = roundTripNanoseconds < Self.fastLinkNanoseconds
         // Subscribers and caches must soon learn of a dead link.
         isIdle =
             now - (workTime ?? now) > Self.idleMilliseconds && subscriptions?.isEmpty != false && !executor.hasListeners

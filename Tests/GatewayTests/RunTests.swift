@@ -100,6 +100,20 @@ extension GatewayCluster {
         #expect(cluster.values(of: keys) == keys.map { _ in 2 } && cluster[0].gateway.counters.runCount == 2)
     }
 
+    @Test(arguments: [0, 1] as [Int64])
+    func `of many clients is a run only on slow links`(hopMilliseconds: Int64) {
+        for _ in 0..<4 {
+            cluster.step(milliseconds: 1000)
+            for _ in 0..<4 { cluster.step(milliseconds: hopMilliseconds) }
+        }
+        let clients = (0..<20).map { number in cluster.begin(GatewayCluster.keys(12, "\(number):").map { "INCR \($0)" })
+        }
+
+        for client in clients { #expect(cluster.replies(to: client) == repeated(":1", 12)) }
+
+        #expect(cluster[0].gateway.counters.runCount == (hopMilliseconds == 0 ? 8 : 20))
+    }
+
     @Test func `has no runs beside an older member`() {
         let cluster = GatewayCluster.forRuns(level: .apus12)
 

@@ -63,6 +63,7 @@ final class OutgoingLink {
     private var heardAt: Int64
     private var usedAt: Int64
     private var pingedAt: Int64?
+    private(set) var roundTrip = RoundTripMeter()
     /// When a signature was last wrong.
     private var damagedAt: Int64?
     private var nextPingTime: Int64 = 0
@@ -243,12 +244,14 @@ final class OutgoingLink {
             if case .lost(let reason) = CloseReason(frame.payload) { ending = reason }
         case .close: streams.removeValue(forKey: frame.stream)?.didEnd(CloseReason(frame.payload))
         case .pong:
+            roundTrip.notePong(at: gateway.executor.host.monotonicNanoseconds)
             guard case .opening(let multiplexer, _) = state else { break }
             guard greeting?.isOwnerTrusted != false else {
                 return ending = "its certificate has none of the tls-cluster-names"
             }
             version = LinkVersion(announced: frame.payload)
-            if version != .first { multiplexer.send(.ping, LinkVersion.announcement) }
+            roundTrip = RoundTripMeter()
+            if version != .first { ping(on: multiplexer, LinkVersion.announcement) }
             if version >= .third { multiplexer.clock = gateway.clock }
             state = .open(multiplexer)
             hasFailed = false
@@ -261,11 +264,16 @@ final class OutgoingLink {
 
     // MARK: Time
 
+    private func ping(on multiplexer: Multiplexer, _ payload: [UInt8] = []) {
+        roundTrip.notePing(at: gateway.executor.host.monotonicNanoseconds)
+        multiplexer.send(.ping, payload)
+    }
+
     /// Asks the owner for a sign of life, after a time with rare pings.
     func probe() {
         guard case .open(let multiplexer) = state, multiplexer.link != nil, !isSilent else { return }
         (isProbed, pingedAt) = (true, pingedAt ?? gateway.now)
-        multiplexer.send(.ping)
+        ping(on: multiplexer)
     }
 
     /// Called about ten times per second.
@@ -297,7 +305,7 @@ final class OutgoingLink {
             guard gateway.now - heardAt >= Self.quietMilliseconds || gateway.now >= nextPingTime else { return }
             pingedAt = gateway.now
             nextPingTime = gateway.now + Self.longestPingPause
-            return multiplexer.send(.ping)
+            return ping(on: multiplexer)
         }
         // This worker may have been the one that stood still.
         handle(.readable)

@@ -14,12 +14,13 @@ struct RunFinder {
     private static let greatestRequestByteCount = 32 << 10
     /// More reads in a row keep their own round, which locks nothing.
     private static let greatestReadCount = 64
+    /// From so many clients on, one turn of a worker serves the waits of several.
+    private static let sharingClientCount = 8
 
     @safe private unowned(unsafe) let client: Forwarder
     @safe private unowned(unsafe) let gateway: Gateway
     private let shard: ShardAccess
     private let input: Bytes
-    private let leastWaitCount: Int
 
     /// Returns nil if the client gets no run now.
     init?(_ input: Bytes, of client: Forwarder) {
@@ -31,7 +32,6 @@ struct RunFinder {
         guard gateway.settings.runs != .never, gateway.settings.consistency == .strict, !client.watchesElsewhere,
             gateway.topology.map.supports(.pipelineRuns), shard.mayForward(for: client.session)
         else { return nil }
-        leastWaitCount = gateway.settings.runs == .always ? 2 : WaitCount.ofTransaction + 2
     }
 
     /// Returns the offset of the first request of a run; nil if none begins among the next commands.
@@ -44,7 +44,7 @@ struct RunFinder {
                 (start, waits) = (request.end, WaitCount())
             } else if waits.readCount > Self.greatestReadCount {
                 (start, waits) = (request.end, WaitCount())
-            } else if waits.hasWrites, waits.count >= leastWaitCount, offset > start {
+            } else if offset > start, isWorthRun(waits) {
                 return start
             }
             offset = request.end
@@ -68,6 +68,15 @@ struct RunFinder {
         }
         assert(ends.count > 1, "`firstOffset` has found a run")
         return (RunJob(layout, ends: ends, shown: shown, client), layout.byteCount)
+    }
+
+    private func isWorthRun(_ waits: WaitCount) -> Bool {
+        guard waits.hasWrites else { return false }
+        if gateway.settings.runs == .always { return waits.count > 1 }
+        // On fast links without a quorum, many clients share their waits, which then cost less CPU than locks do.
+        let areWaitsCheap =
+            !shard.hasWriteQuorum && gateway.hasFastLinks && gateway.busyClientCount >= Self.sharingClientCount
+        return areWaitsCheap ? waits.transactionCount > 1 : waits.count > WaitCount.ofTransaction + 1
     }
 
     /// Returns false if the request cannot be a part of a run.

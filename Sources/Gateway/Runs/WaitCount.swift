@@ -7,6 +7,8 @@ struct WaitCount {
     static let ofTransaction = 3
 
     private(set) var count = 0
+    /// The commands that would be transactions of their own.
+    private(set) var transactionCount = 0
     /// The reads since the last write.
     private(set) var readCount = 0
     private(set) var hasWrites = false
@@ -20,6 +22,7 @@ struct WaitCount {
         if writes {
             // A write waits for the earlier reads of its slot.
             count += owner == nil ? Self.ofTransaction : staysOnShard && lastReadSlot != slot ? 0 : 1
+            if owner == nil { transactionCount += 1 }
             (shard, lastReadSlot, readCount, hasWrites) = (owner, nil, 0, true)
         } else {
             // Reads that follow each other leave in one round.
