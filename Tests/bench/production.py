@@ -33,6 +33,8 @@ CPU_LOADS: dict[str, Load] = {
     "50 clients, per SET": Commands(Requests.set_string, 1, MOST_CLIENTS, 300),
     "50 clients with pipelines of 32, per GET": Commands(Requests.get_string, 32, MOST_CLIENTS, 60, can_wait=False),
     "50 clients with pipelines of 32, per SET": Commands(Requests.set_string, 32, MOST_CLIENTS, 25),
+    "the same with one counter for all, per pipeline": Commands(Requests.set_and_count, 1, MOST_CLIENTS, 15),
+    "the same with one read key for all, per pipeline": Commands(Requests.set_and_read_one_key, 1, MOST_CLIENTS, 15),
     "pipelines of 100, per SET": Commands(Requests.set_string, 100, request_count=50),
     "pipelines of 1,000, per SET": Commands(Requests.set_string, 1000, request_count=5),
     "pipelines of 50 pairs, per HSET and EXPIRE": Commands(Requests.hset_and_expire, 50, request_count=60),

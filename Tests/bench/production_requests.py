@@ -72,6 +72,13 @@ class Requests:
     def set_string(self) -> Exchange:
         return Exchange(command("SET", *string(self._random.randrange(KEYS))), OK)
 
+    def set_and_count(self) -> Exchange:
+        """Stores 31 strings, and in their middle adds to a counter of all clients. It adds 0, so its reply is known."""
+        return self._around(Exchange(command("INCRBY", "shared-counter", 0), integer(0)))
+
+    def set_and_read_one_key(self) -> Exchange:
+        return self._around(Exchange(command("EXISTS", "shared-switch"), integer(0), writes=False))
+
     def mset_of_five(self) -> Exchange:
         return mset([string(self._random.randrange(KEYS)) for _ in range(5)])
 
@@ -104,6 +111,9 @@ class Requests:
         if self._random.randrange(10):
             return self.read_pages()
         return Exchange(command("SET", *page(self._random.randrange(PAGE_COUNT)), "EX", TIME_TO_LIVE_SECONDS), OK)
+
+    def _around(self, middle: Exchange) -> Exchange:
+        return pipeline([middle if place == 16 else self.set_string() for place in range(32)])
 
     def _own_number(self) -> str:
         return f"{self._client}:{self._random.randrange(OWN_KEY_COUNT)}"
