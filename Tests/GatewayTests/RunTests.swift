@@ -237,6 +237,28 @@ extension GatewayCluster {
         #expect((300_000..<1 << 20).contains(client.receive().count))
     }
 
+    @Test func `counts a large field of a hash with its own size`() {
+        cluster.say("HSET {a}hash " + (0..<2000).map { "f\($0) 1" }.joined(separator: " "))
+        cluster.say(#"EVAL "redis.call('HSET', KEYS[1], 'large', string.rep('x', 300000))" 1 {a}hash"#)
+        let client = cluster.begin(keys.flatMap { ["INCR \($0)", "HGET {a}hash large"] })
+
+        while cluster[0].gateway.counters.runCount == 0 { cluster.step() }
+
+        #expect((300_000..<1 << 20).contains(client.receive().count))
+    }
+
+    @Test func `stops growing its values near maxmemory`() {
+        let large = (0..<40).map { "{a}large\($0)" }
+        for key in large { cluster.say("SETRANGE \(key) 100000 x") }
+        cluster[2].node.configure { $0.maxMemory = 6 << 20 }
+
+        let replies = cluster.timed(
+            large.flatMap { ["APPEND \($0) \(String(repeating: "y", count: 30_000))", "INCR c"] }
+        ).replies
+
+        #expect(replies.contains("-OOM") && cluster[2].node.core.memory.room > -(1 << 19))
+    }
+
     @Test func `makes a script wait for its keys, instead of starting again`() {
         let script = #"EVAL "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[2])" 2 {c}other \#(keys[0])"#
         for stepCount in 0..<6 {

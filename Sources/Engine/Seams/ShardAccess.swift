@@ -26,8 +26,6 @@ package struct ShardAccess {
     package var readingRules: RDBReadingRules { executor.readingRules }
     package var hasWriteQuorum: Bool { executor.settings.notesUseOfData }
     package var isOutOfMemory: Bool { executor.isOutOfMemory }
-    /// `maxmemory`; 0 for none.
-    package var memoryByteLimit: Int { executor.settings.memoryByteLimit }
     /// Whether the disk has failed, so that a reply would not wait until the changes before it are safe.
     package var hasUnsavedChanges: Bool { executor.host.hasUnsavedChanges }
     /// When the request that is being admitted has waited long enough for its keys, in steady milliseconds.
@@ -146,40 +144,6 @@ package struct ShardAccess {
             let keyspace = executor.call.keyspace(of: key)
             return keyspace.lookUpKey(key, in: name.database).map { body($0, keyspace) }
         }
-    }
-
-    /// Estimates the bytes of present values that a call thaws or copies to its reply. Nil if it returns no value, and
-    /// thaws none.
-    package func expectedByteCount(of statement: Statement) -> Int? {
-        let (command, arguments) = (statement.command, statement.words.arguments)
-        let returnsValues = command.keys.contains { $0.access.contains(.access) }
-        guard command.readsValues(arguments), returnsValues || executor.settings.hasColdValues else { return nil }
-        var byteCount: Int? = returnsValues ? 0 : nil
-        command.forEachKey(in: arguments) { position in
-            let key = partitions.key(arguments[position])
-            let keyspace = executor.call.keyspace(of: key)
-            guard let entry = keyspace.storedEntry(of: key, in: statement.database), returnsValues || entry.isCold
-            else { return }
-            byteCount = (byteCount ?? 0) + Self.expectedByteCount(of: entry, in: keyspace, command, arguments)
-        }
-        return byteCount
-    }
-
-    private static func expectedByteCount(
-        of entry: Entry,
-        in keyspace: Keyspace,
-        _ command: Command,
-        _ arguments: Arguments
-    ) -> Int {
-        // The size of a stream takes long to find, and another thread works on a lent value.
-        guard !entry.isLent, entry.type != .stream else { return 1 << 30 }
-        let whole = keyspace.memoryUsage(of: entry)
-        guard command.flags.contains(.fast), entry.type != .string, !entry.isCold else { return whole }
-        // Such a command returns an element for each argument, or pops as many as its last one says.
-        let pops = command.keys.contains { $0.access.contains(.delete) }
-        let wanted = max(arguments.count, pops ? Int(clamping: parseInteger(arguments[arguments.count - 1]) ?? 0) : 0)
-        let size = max(1, keyspace.size(of: entry) ?? 1)
-        return whole / size * min(size, wanted)
     }
 
     package func contains(_ name: KeyName) -> Bool {

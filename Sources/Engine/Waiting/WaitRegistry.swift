@@ -29,6 +29,10 @@ struct WaitRegistry {
     var keyCount: Int { queues.count }
     var deletionKeyCount: Int { queues.values.count { $0.deletionWaitCount > 0 } }
 
+    func contains(_ key: Key, database: Int) -> Bool {
+        !isEmpty && queues[AwaitedKey(database: database, hash: key.hash)] != nil
+    }
+
     // MARK: Adding and removing
 
     mutating func add(_ wait: Wait, partition: Int) {

@@ -20,6 +20,8 @@ public struct PreparedTransaction: Sendable {
     var byteCount = 0
     /// Whether it is a run of a pipeline. A replica or a file does not know that.
     var isRun = false
+    /// How much the values of a run may grow.
+    var growthByteCount = 0
     /// Set while its script is slow.
     var busyText: String?
     /// Whether it is a script that has not voted. Its locks outlast a slot map that changes only other slots.

@@ -6,6 +6,12 @@
 internal import ApusKeyspace
 
 struct RunLocks {
+    struct Usage {
+        var byteCount = 0
+        /// See `RunBudget.growthByteCount`.
+        var growthByteCount = 0
+    }
+
     private struct Conflicts {
         var hash: UInt64 = 0
         var count = 0
@@ -18,7 +24,7 @@ struct RunLocks {
     private static let memoryMilliseconds: Int64 = 2000
     private static let cellCount = 1024
 
-    private(set) var byteCount = 0
+    private(set) var usage = Usage()
     private var hashes = HashCounts()
     /// A key replaces another one with the same cell, unless that is contended.
     private var conflicts: [Conflicts] = []
@@ -26,8 +32,9 @@ struct RunLocks {
     /// - Parameter change: 1 when the run is prepared, and −1 when it ends.
     mutating func add(_ change: Int, _ run: PreparedTransaction) {
         for hash in run.locks.hashes { hashes.add(change, to: hash) }
-        byteCount += change * run.byteCount
-        assert(byteCount >= 0 && (byteCount > 0 || hashes.isEmpty))
+        usage.byteCount += change * run.byteCount
+        usage.growthByteCount += change * run.growthByteCount
+        assert(usage.growthByteCount >= 0 && usage.byteCount >= 0 && (usage.byteCount > 0 || hashes.isEmpty))
     }
 
     func has(_ hash: UInt64) -> Bool { hashes.contains(hash) }

@@ -5,8 +5,7 @@ internal import ApusKeyspace
 internal import Synchronization
 
 extension TransactionTable {
-    /// The memory of the prepared runs.
-    var runByteCount: Int { state.withLock { $0.runs.byteCount } }
+    var runUsage: RunLocks.Usage { state.withLock { $0.runs.usage } }
 
     /// Returns the place in `locks` of the first key that a run may not have now.
     func firstObstacle(toRunOn locks: LockSet, keyCount: Int, at now: Int64) -> (index: Int, reason: RunCut.Reason)? {

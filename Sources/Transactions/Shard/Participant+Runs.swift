@@ -28,19 +28,21 @@ extension Participant {
         endReadSet()
         var work = try work(of: request.subtransaction.commands)
         try lock(work.partitions)
-        let cut = firstCut(of: work, under: try requirePrimary())
+        var budget = RunBudget(shard, beside: table.runUsage)
+        let cut = firstCut(of: work, within: &budget, under: try requirePrimary())
         if let cut { work = try self.work(of: work.subtransaction.commands.before(cut.end)) }
         // The home must be able to decide even without commands of its own.
         guard !work.statements.isEmpty || request.isHome else { return .prepared(upTo: cut) }
         let map = try admit(work, adding: .write)
         var intent = Intent(request, keys: work.keys, time: shard.unixTime, version: session.version)
         intent.shorten(to: work)
-        let prepared = run(
+        var prepared = run(
             intent,
             work,
             heldUnder: request.isHome ? map : nil,
             timeoutMilliseconds: request.timeoutMilliseconds
         )
+        prepared.growthByteCount = budget.growthByteCount
         try require(table.prepare(prepared, for: session.sessionAddress, waits: false), waits: false)
         attempt = request.id
         if !request.isHome { log(.intent(intent)) }
@@ -109,8 +111,7 @@ extension Participant {
     }
 
     /// Returns the first command that cannot be a part of the run. The partitions of all keys must be locked.
-    private func firstCut(of work: ShardWork, under map: SlotMap) -> RunCut? {
-        var budget = RunBudget(memoryByteLimit: shard.memoryByteLimit, usedByteCount: table.runByteCount)
+    private func firstCut(of work: ShardWork, within budget: inout RunBudget, under map: SlotMap) -> RunCut? {
         /// The end of each command's keys in the lock set.
         var keyEnds: [Int] = []
         keyEnds.reserveCapacity(work.statements.count)
@@ -120,11 +121,7 @@ extension Participant {
             var keys = (keyEnds.last ?? 0)..<(keyEnds.last ?? 0)
             command.forEachKey(in: arguments) { _ in keys = keys.lowerBound..<keys.upperBound + 1 }
             guard work.locks.keySlots[keys].allSatisfy(map.servesHere),
-                budget.take(
-                    statement.words,
-                    on: work.locks.hashes[keys],
-                    reading: shard.expectedByteCount(of: statement)
-                )
+                budget.take(statement.words, on: work.locks.hashes[keys], shard.estimate(statement))
             else { break }
             keyEnds.append(keys.upperBound)
         }
