@@ -45,7 +45,8 @@ extension Participant {
         prepared.growthByteCount = budget.growthByteCount
         try require(table.prepare(prepared, for: session.sessionAddress, waits: false), waits: false)
         attempt = request.id
-        if !request.isHome { log(.intent(intent)) }
+        // The home logs a record without effect, so that its vote proves that its replicas and its disk answer.
+        log(request.isHome ? .release(request.id) : .intent(intent))
         shard.confirmConditions()
         return .prepared(upTo: cut)
     }
