@@ -153,6 +153,21 @@ extension GatewayCluster {
         #expect(counts == [0, meetsLock ? 7 : 12])
     }
 
+    @Test func `runs no command twice if a crash takes a shortened intent back`() throws {
+        let (holder, table) = (HeldKey(keys[7], on: cluster[1]), cluster[0].node.core.transactions)
+        let client = cluster.begin(increments)
+        func intent() -> Record? { table.records.first }
+        while intent() == nil { cluster.step() }
+        let long = try #require(intent())
+        while intent()?.encoded == long.encoded { cluster.step() }
+
+        table.apply(long, at: cluster[0].node.now)
+        holder.release()
+        cluster.replies(to: client, withinMilliseconds: 5000)
+
+        #expect(cluster.values(of: keys) == [1, 1, 0, 1, 1, 0, 1, 1, 1, 1, 1, 1] && cluster.isQuiet)
+    }
+
     @Test func `runs each command once, or says that it does not know, if the links break at any step`() {
         for stepCount in 0..<10 {
             let cluster = GatewayCluster.forRuns()

@@ -48,7 +48,7 @@ public struct ParticipantID: Equatable, Sendable {
 /// A participant's promise to run its commands if the home decides so.
 public struct Intent: Sendable {
     public let id: TransactionID
-    public let participant: ParticipantID
+    public private(set) var participant: ParticipantID
     public let homeSlot: Int
     public private(set) var commands: [ShardCommand]
     /// All locked keys, also those that are only copied or watched.
@@ -85,7 +85,9 @@ public struct Intent: Sendable {
     }
 
     /// Gives up all commands but those of `work`.
-    mutating func shorten(to work: ShardWork) { (commands, keys) = (work.subtransaction.commands, work.keys) }
+    mutating func shorten(to work: ShardWork, as participant: ParticipantID) {
+        (commands, keys, self.participant) = (work.subtransaction.commands, work.keys, participant)
+    }
 }
 
 /// A home's decision to commit.

@@ -8,7 +8,9 @@ public enum RunStep: Sendable {
     /// Prepares the commands up to the first one that cannot run at once. It never waits for a lock.
     case prepare(Step.Prepare)
     /// Drops the commands from `end` on, because another shard has not taken that one.
-    case shorten(TransactionID, end: Int)
+    ///
+    /// The participant gets another name. So if a crash takes this step back, the decision does not cover the longer intent.
+    case shorten(TransactionID, end: Int, as: ParticipantID)
     /// The home runs the commands that it has prepared, up to `end`.
     case decide(TransactionID, HomeTerm, participants: [ParticipantID], end: Int)
 }
@@ -34,7 +36,7 @@ extension RunStep: WireValue {
     init(from reader: inout WireReader) throws(MalformedMessage) {
         switch try reader.number() {
         case 0: self = .prepare(try reader.value())
-        case 1: self = try .shorten(reader.value(), end: reader.number())
+        case 1: self = try .shorten(reader.value(), end: reader.number(), as: reader.value())
         case 2: self = try .decide(reader.value(), reader.value(), participants: reader.list(), end: reader.number())
         default: throw MalformedMessage()
         }
@@ -43,9 +45,10 @@ extension RunStep: WireValue {
     func write(to writer: inout WireWriter) {
         switch self {
         case .prepare(let request): writer.variant(0, request)
-        case .shorten(let id, let end):
+        case .shorten(let id, let end, let participant):
             writer.variant(1, id)
             writer.number(end)
+            writer.value(participant)
         case .decide(let id, let term, let participants, let end):
             writer.variant(2, id)
             writer.value(term)

@@ -97,7 +97,8 @@ private struct RunProposal: Proposal {
     private let home: Int
     /// The end of the commands that each part has prepared; nil while it owes an answer.
     private var preparedEnds: [Int?]
-    private var isShortening = false
+    /// The parts that get `shorten`; nil during the first votes.
+    private var shortened: [Int]?
 
     init(_ id: TransactionID, _ layout: RunLayout) {
         self.id = id
@@ -118,7 +119,7 @@ private struct RunProposal: Proposal {
     }
 
     func voteRequest(for voter: Int, in term: HomeTerm?) -> Step {
-        guard !isShortening else { return .run(.shorten(id, end: end)) }
+        guard shortened == nil else { return .run(.shorten(id, end: end, as: name(of: voter))) }
         let request = Step.Prepare(
             id: id,
             mode: voter == home ? .volatile : .durable,
@@ -134,7 +135,7 @@ private struct RunProposal: Proposal {
     }
 
     mutating func count(_ answer: StepAnswer, of voter: Int) throws(AttemptFailure) {
-        switch (answer, isShortening) {
+        switch (answer, shortened != nil) {
         case (.done, true): preparedEnds[voter] = end
         case (.prepared(let own), false):
             preparedEnds[voter] = own?.end ?? layout.commandCount
@@ -148,12 +149,12 @@ private struct RunProposal: Proposal {
     mutating func nextVoters() -> [Int] {
         roles.participants = participants.map { layout.parts[$0].node }
         guard cut != nil else { return [] }
-        isShortening = true
         let voters = layout.parts.indices.filter { part in
             part != home
                 && layout.parts[part].commands.contains { (end..<max(end, preparedEnds[part] ?? 0)).contains($0.index) }
         }
         for voter in voters { preparedEnds[voter] = nil }
+        shortened = (shortened ?? []) + voters
         return voters
     }
 
@@ -171,5 +172,10 @@ private struct RunProposal: Proposal {
         return replies
     }
 
-    private func name(of part: Int) -> ParticipantID { ParticipantID(part: part, slot: layout.parts[part].slot) }
+    private func name(of part: Int) -> ParticipantID {
+        ParticipantID(
+            part: shortened?.contains(part) == true ? layout.parts.count + part : part,
+            slot: layout.parts[part].slot
+        )
+    }
 }

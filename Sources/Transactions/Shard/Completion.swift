@@ -45,9 +45,11 @@ struct Completion {
 extension ShardAccess {
     /// Commits an intent with which a log ends. Returns false if its commands cannot run here.
     package func complete(_ intent: Intent, by decision: CommitDecision, as session: Session) -> Bool {
-        guard let writeSet = decision.writeSets.first(where: { $0.participant == intent.participant }),
-            let completion = try? Completion(of: intent, writeSet, session, self)
-        else { return false }
+        // The decision does not name the intent of a run whose shorter one a crash has lost.
+        guard let writeSet = decision.writeSets.first(where: { $0.participant == intent.participant }) else {
+            return true
+        }
+        guard let completion = try? Completion(of: intent, writeSet, session, self) else { return false }
         replay(as: session) { completion.run(decidedAt: decision.time, session, self) }
         return true
     }

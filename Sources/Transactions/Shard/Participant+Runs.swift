@@ -11,7 +11,7 @@ extension Participant {
         do {
             switch step {
             case .prepare(let request): return try prepare(run: request)
-            case .shorten(let id, let end): return try shorten(id, to: end)
+            case .shorten(let id, let end, let participant): return try shorten(id, to: end, as: participant)
             case .decide(let id, let term, let participants, let end):
                 return try decide(run: id, in: term, for: participants, end: end)
             }
@@ -35,7 +35,7 @@ extension Participant {
         guard !work.statements.isEmpty || request.isHome else { return .prepared(upTo: cut) }
         let map = try admit(work, adding: .write)
         var intent = Intent(request, keys: work.keys, time: shard.unixTime, version: session.version)
-        intent.shorten(to: work)
+        intent.shorten(to: work, as: request.participant)
         var prepared = run(
             intent,
             work,
@@ -51,15 +51,18 @@ extension Participant {
         return .prepared(upTo: cut)
     }
 
-    private func shorten(_ id: TransactionID, to end: Int) throws(StepError) -> StepAnswer {
+    private func shorten(_ id: TransactionID, to end: Int, as participant: ParticipantID) throws(StepError)
+        -> StepAnswer
+    {
         guard let prepared = table.prepared(id), prepared.isRun, prepared.heldUnder == nil else { return .unknown }
         var intent = prepared.intent
         guard case let commands = intent.commands.before(end), !commands.isEmpty else { return try abort(id) }
         try lock(prepared.locks.partitions(of: shard.partitions))
         try requireLog()
         let work = try work(of: commands)
-        intent.shorten(to: work)
-        let shorter = run(intent, work, heldUnder: nil, timeoutMilliseconds: Int(max(0, prepared.dueTime - shard.now)))
+        intent.shorten(to: work, as: participant)
+        var shorter = run(intent, work, heldUnder: nil, timeoutMilliseconds: Int(max(0, prepared.dueTime - shard.now)))
+        shorter.growthByteCount = prepared.growthByteCount
         guard table.shorten(to: shorter, at: shard.now) else { return .unknown }
         // A later record of the same attempt replaces the earlier one.
         log(.intent(intent))
