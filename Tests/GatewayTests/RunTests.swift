@@ -114,6 +114,24 @@ extension GatewayCluster {
         #expect(cluster[0].gateway.counters.runCount == (hopMilliseconds == 0 ? 8 : 20))
     }
 
+    @Test func `shows its earlier keys to KEYS as soon as a later one can be read`() {
+        let keys = GatewayCluster.keys(12, "new")
+        let client = cluster.begin(keys.map { "SET \($0) 1" } + ["SET {a}job \(String(repeating: "x", count: 500))"])
+        while cluster[2].node.client().say("EXISTS {a}job") != ":1", client.isWaiting { cluster.step() }
+        let reader = cluster[1].node.client()
+
+        #expect(client.isWaiting && reader.say("KEYS {c}new*").isEmpty)
+    }
+
+    @Test func `lets a blocked client take an element before its own later pop`() {
+        let waiter = cluster[2].node.client()
+        _ = waiter.say("BLPOP {a}queue 0")
+
+        let replies = cluster.timed(increments + ["RPUSH {a}queue x", "INCR c", "LPOP {a}queue"]).replies
+
+        #expect(replies.hasSuffix(":1 :1 $-1"))
+    }
+
     @Test func `has no runs beside an older member`() {
         let cluster = GatewayCluster.forRuns(level: .apus12)
 

@@ -28,8 +28,10 @@ package struct ShardAccess {
     package var isOutOfMemory: Bool { executor.isOutOfMemory }
     /// Whether the disk has failed, so that a reply would not wait until the changes before it are safe.
     package var hasUnsavedChanges: Bool { executor.host.hasUnsavedChanges }
+    /// Since when the request that is being admitted has waited, in steady milliseconds.
+    package var waitStart: Int64 { executor.frame.waitStart ?? now }
     /// When the request that is being admitted has waited long enough for its keys, in steady milliseconds.
-    package var lockDeadline: Int64 { (executor.frame.waitStart ?? now) + executor.settings.lockTimeoutMilliseconds }
+    package var lockDeadline: Int64 { waitStart + executor.settings.lockTimeoutMilliseconds }
     /// Why this node cannot speak for its shard; nil if it can.
     package var authorityRefusal: CommandRefusal? { executor.adopted.authorityRefusal }
 

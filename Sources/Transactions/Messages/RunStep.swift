@@ -22,7 +22,7 @@ public struct RunCut: Equatable, Sendable {
         case locked
         /// Others often want one of its keys, which should stay out of runs for a while.
         case contended
-        /// Its slot is moving, or it needs too much memory.
+        /// Its slot is moving, it needs too much memory, or a blocked client must be served first.
         case unfit
     }
 

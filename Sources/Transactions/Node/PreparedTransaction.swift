@@ -9,7 +9,7 @@ public struct PreparedTransaction: Sendable {
     /// itself.
     public internal(set) var heldUnder: SlotMap?
     /// In steady milliseconds.
-    let start: Int64
+    var start: Int64
     /// When `Recovery` takes over.
     var dueTime: Int64
     /// Whether it is among the `StuckLocks`.

@@ -12,10 +12,13 @@ extension TransactionTable: KeyGuard {
 
     package func verdict(on work: WorkUnit, _ shard: ShardAccess) -> Verdict {
         // A replica may show old data anyway, and a forgotten node shows none.
-        guard let map = shard.slotMap, map.isPrimary, !map.isForgotten, !work.command.onlyListsKeys else { return .run }
+        guard let map = shard.slotMap, map.isPrimary, !map.isForgotten else { return .run }
         // A participant asks for its locks itself.
         guard case .request = work.kind else { return .run }
         let command = work.command
+        let searchesKeys = command.onlyListsKeys || command.traits.contains(.queriesAllShards)
+        if searchesKeys, hasRun(preparedBy: shard.waitStart, at: shard.now) { return .postpone(.busy) }
+        guard !command.onlyListsKeys else { return .run }
         let locks = LockSet(of: work, shard)
         guard !locks.isEmpty else { return .run }
         switch admit(locks, for: work.session.sessionAddress, waits: true, until: shard.lockDeadline, at: shard.now) {

@@ -7,6 +7,18 @@ internal import Synchronization
 extension TransactionTable {
     var runUsage: RunLocks.Usage { state.withLock { $0.runs.usage } }
 
+    /// Whether a run that was prepared by `time` has yet to commit here. Its other shards may show its later writes.
+    ///
+    /// A run that has outlasted its recovery waits for a failover, and does not count.
+    func hasRun(preparedBy time: Int64, at now: Int64) -> Bool {
+        state.withLock { state in
+            state.runs.usage.byteCount > 0
+                && state.prepared.values.contains {
+                    $0.isRun && $0.heldUnder == nil && $0.start <= time && now - $0.start < 2000
+                }
+        }
+    }
+
     /// Returns the place in `locks` of the first key that a run may not have now.
     func firstObstacle(toRunOn locks: LockSet, keyCount: Int, at now: Int64) -> (index: Int, reason: RunCut.Reason)? {
         state.withLock { state in

@@ -62,7 +62,7 @@ extension Participant {
         let work = try work(of: commands)
         intent.shorten(to: work, as: participant)
         var shorter = run(intent, work, heldUnder: nil, timeoutMilliseconds: Int(max(0, prepared.dueTime - shard.now)))
-        shorter.growthByteCount = prepared.growthByteCount
+        (shorter.start, shorter.growthByteCount) = (prepared.start, prepared.growthByteCount)
         guard table.shorten(to: shorter, at: shard.now) else { return .unknown }
         // A later record of the same attempt replaces the earlier one.
         log(.intent(intent))
@@ -124,7 +124,11 @@ extension Participant {
             guard command.fitsRun, case .none = shard.reach(of: command, arguments) else { break }
             var keys = (keyEnds.last ?? 0)..<(keyEnds.last ?? 0)
             command.forEachKey(in: arguments) { _ in keys = keys.lowerBound..<keys.upperBound + 1 }
-            guard work.locks.keySlots[keys].allSatisfy(map.servesHere),
+            // One server would serve a blocked client before this command can take or see an earlier one's element.
+            let overtakes =
+                !command.flags.contains(.denyoom) && shard.hasWaitingClients(statement)
+                && work.locks.hashes[..<keys.lowerBound].contains(where: work.locks.hashes[keys].contains)
+            guard !overtakes, work.locks.keySlots[keys].allSatisfy(map.servesHere),
                 budget.take(statement.words, on: work.locks.hashes[keys], shard.estimate(statement))
             else { break }
             keyEnds.append(keys.upperBound)
