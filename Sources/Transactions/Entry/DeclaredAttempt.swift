@@ -78,16 +78,17 @@ private struct DeclaredProposal: Proposal {
         self.copyByteLimit = copyByteLimit
         timeoutMilliseconds = hints.stepTimeoutMilliseconds
         let (parts, isTrial) = (layout.parts, hints.readTrial == .running)
+        let failureCount = hints.conflictCount + hints.lapseCount
         // A watch cannot cover a whole shard, and a trial must not publish twice.
         let isOptimistic =
-            !request.writes && hints.conflictCount < Self.optimisticLimit
+            !request.writes && failureCount < Self.optimisticLimit
             && parts.allSatisfy { $0.subtransaction.expectedSlots == nil }
         mode = request.writes && !isTrial ? .durable : isOptimistic ? .optimistic : .volatile
         var options: Step.Decide.Options = isTrial ? .forbidsWrites : []
         if request.flags.isSuperset(of: [.runsScript, .denyoom]) { options.insert(.needsMemory) }
         self.options = options
         // After a conflict, the attempt waits for the keys of each shard, in the order of the nodes.
-        let isOrdered = !isOptimistic && hints.conflictCount > 0
+        let isOrdered = !isOptimistic && failureCount > 0
         voterParts = parts.indices.dropFirst(isOrdered ? 0 : 1).sorted { parts[$0].node < parts[$1].node }
         roles = CommitRoles(
             home: parts[0].node,

@@ -15,8 +15,10 @@ struct RetryHints {
     var departures: [KeyName: NodeID] = [:]
     /// The nodes that had too much to copy. The last one is the next home.
     var homes: [NodeID] = []
-    /// The attempts that have met locked or changed keys, or have lost their own locks.
+    /// The attempts that have met locked keys.
     var conflictCount = 0
+    /// The attempts that have lost their own locks, or whose observed keys have changed.
+    var lapseCount = 0
     /// The work that conflicts have cost.
     var lostMilliseconds: Int64 = 0
     /// How long a shard counts on the entry node's next step.
@@ -88,7 +90,7 @@ struct RetryPolicy {
         case .term(let term): context.terms[node] = term
         // A shard has given up, perhaps because the steps are slow, or an observed key has changed.
         case .unknown:
-            hints.conflictCount += 1
+            hints.lapseCount += 1
             hints.stepTimeoutMilliseconds = min(
                 2 * hints.stepTimeoutMilliseconds,
                 1 << 20,
