@@ -129,6 +129,8 @@ package final class ColdStorage: ColdStore {
     package var savedBytes: Int {
         max(0, packed.plainBytes - packed.residentBytes + tiered.plainBytes - tiered.residentBytes)
     }
+    /// The training of a dictionary takes some megabytes for a moment.
+    package var isTraining: Bool { packer.isTraining }
     package var dictionaryCount: Int { packer.dictionaryCount }
     package var tierBytes: Int { tier?.drive.pages.usedBytes ?? 0 }
     package var tierByteLimit: Int { tier?.byteLimit ?? 0 }

@@ -31,6 +31,7 @@ final class Packer: Sendable {
         self.runInBackground = runInBackground
     }
 
+    var isTraining: Bool { state.withLock { $0.phase == .training } }
     var dictionaryCount: Int { state.withLock { $0.formers.count { $0.dictionary != nil } } }
     /// The plain bytes for each packed byte among recent values; nil until enough were packed.
     var ratio: Double? { state.withLock { $0.review.latestRatio } }

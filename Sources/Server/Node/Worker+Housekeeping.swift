@@ -237,7 +237,9 @@ extension Worker {
         housekeeping.isMeasurementDue = false
         // The buffers of a loading are freed before keys may be evicted again.
         guard !node.storage.isLoading, !node.storage.isStaging else { return }
-        let isQuiet = queuedByteCount < 1 << 20 && !node.isServingVisitors.load(ordering: .relaxed)
+        let isQuiet =
+            queuedByteCount < 1 << 20 && !node.isServingVisitors.load(ordering: .relaxed)
+            && !node.coldStorage.isTraining
         // The buffers of a move must evict no keys, on either node.
         let isMoving = core.conditions.current.keysInTransit > 0 || node.slotMigrations.isAnyRunning
         if isQuiet, !isMoving, executor.now >= housekeeping.busFloodEnd, let heap = node.host.heapByteCount {
