@@ -230,9 +230,10 @@ package final class Forwarder {
     /// The client has disconnected.
     package func close() {
         isClosed = true
+        let aborts = job?.isPreparing == true
         endJob()
         feeds?.close()
-        for stream in streams.values { stream.abandon() }
+        if aborts { gateway.closeSoon(streams.valuesByKey) } else { for stream in streams.values { stream.abandon() } }
         streams = [:]
         streamsByIndex = []
         allStreams = []

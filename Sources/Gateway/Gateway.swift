@@ -61,6 +61,8 @@ package final class Gateway {
     private var timers = Heap<Forwarder.Timer>()
     private var recovery: NodeJob<RecoveryJob>?
     private var sharedSubscriptions: NodeJob<SharedSubscriptions>?
+    /// The streams that end at the next tick, and those that end at the one after it.
+    private var closing: (next: [LinkStream], later: [LinkStream]) = ([], [])
     private var spareBatches: [Batch] = []
     /// Whether a link has opened or the members have changed, so that feeds may be missing somewhere.
     private var haveLinksChanged = false
@@ -240,6 +242,10 @@ package final class Gateway {
         return forwarder
     }
 
+    /// Ends streams after their owners have had time to take an abort. An owner drops the requests of a closed stream, and
+    /// would keep its locks until the home answers, which may be dead.
+    func closeSoon(_ streams: [LinkStream]) { closing.later += streams }
+
     func remove(_ forwarder: Forwarder) { forwarders[forwarder.session.id] = nil }
 
     /// Lets a forwarder go on in the next `continueWork`.
@@ -315,6 +321,8 @@ package final class Gateway {
     /// Called about ten times per second.
     package func tick() {
         coordination.tick()
+        for stream in closing.next { stream.abandon() }
+        closing = (closing.later, [])
         runObstacles.tick(at: now)
         hasFastLinks = roundTripNanoseconds < Self.fastLinkNanoseconds
         // Subscribers and caches must soon learn of a dead link.
@@ -336,6 +344,7 @@ package final class Gateway {
         incoming = [:]
         listLinks()
         active = ([], [])
+        closing = ([], [])
         alerted = []
     }
 

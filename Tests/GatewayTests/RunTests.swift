@@ -243,6 +243,17 @@ extension GatewayCluster {
         #expect(cluster.replies(to: client, withinMilliseconds: 3000) == repeated(":1", 12))
     }
 
+    @Test(arguments: [1, 2]) func `frees its keys if its client is killed while a shard hangs`(shard: Int) {
+        cluster.stopped = [shard]
+        let client = cluster.begin(increments)
+        for _ in 0..<10 { cluster.step() }
+
+        cluster[0].close(client.session)
+        cluster.run(milliseconds: 300)
+
+        #expect(cluster.isQuiet && [0, 3 - shard].allSatisfy { cluster[$0].clients.isEmpty })
+    }
+
     @Test func `leaves a key that others keep using out of its runs`() {
         let counter = cluster[2].connect()
         var waitCounts: [Int] = []
