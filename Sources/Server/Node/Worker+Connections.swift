@@ -211,7 +211,11 @@ extension Worker {
 
     /// Reads what has arrived, without running it. `serve` finds an error or the end of the stream later.
     func fillInput(of client: Client, upTo byteCount: Int) {
-        while client.isReadable, !client.isClosed, case let wanted = byteCount - client.input.count, wanted > 0 {
+        // In its socket, the input does not count towards the limit at which clients are closed.
+        guard byteCount > 0, configuration.maxMemoryClients == .bytes(0) else { return }
+        while client.isReadable, !client.isClosed,
+            case let wanted = min(byteCount - client.input.count, Self.readByteCount), wanted > 0
+        {
             client.input.reserve(wanted)
             let count = unsafe client.input.fill(atMost: wanted) { unsafe client.receive(into: $0, capacity: $1) }
             guard count > 0 else { return }
