@@ -340,7 +340,11 @@ public final class Executor {
         if needsVerdictOnMemory(command, firstKey) {
             return executeWithObstacles(command, arguments, firstKey, session)
         }
-        return performFreely(command, arguments, firstKey, session)
+        if command.isQuick, settings.timesTogether {
+            return performQuickly(command, arguments, firstKey, session)
+        }
+        settle()
+        return perform(command, arguments, firstKey, session)
     }
 
     @inline(__always)
@@ -349,8 +353,8 @@ public final class Executor {
             && (isShortOfMemory || settings.hasColdValues && cooler.concerns(command, firstKey, call))
     }
 
-    /// Runs a command that needs no verdict, and whose partitions are locked.
-    @inline(__always)
+    /// The end of `execute`, for a command that needs no verdict after all. Calling it there costs 28 instructions.
+    @inline(never)
     func performFreely(_ command: Command, _ arguments: Arguments, _ firstKey: KeyBatch.Index, _ session: Session)
         -> Interruption?
     {

@@ -167,7 +167,7 @@ extension Worker {
     @inline(__always)
     func transmit(_ bytes: Bytes, to client: Client) -> Int? {
         // A command during which the node has ended may have seen a stand-in for a lost value.
-        guard !hasEnded else { return nil }
+        if executor.settings.hasColdValues, hasEnded { return nil }
         while true {
             let count = client.send(bytes)
             guard count > 0 else {
