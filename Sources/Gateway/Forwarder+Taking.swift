@@ -68,7 +68,7 @@ extension Forwarder {
         if runs.takeContention() { avoidKeys(of: first) }
         var runOffset: Int?
         if first.end < input.count, plan.fitsBatch || plan == .transaction(.declared),
-            let finder = RunFinder(input, of: self)
+            let finder = RunFinder(input, of: self, isTransactionNext: !plan.fitsBatch)
         {
             runOffset = finder.firstOffset(amongCommands: BatchLimit.greatestCount)
             if runOffset == 0 { return beginRun(finder, with: first) }

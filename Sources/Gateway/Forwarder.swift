@@ -106,7 +106,7 @@ package final class Forwarder {
     func begin(_ job: any GatewayJob, commandCount: Int, byteCount: Int) {
         assert(self.job == nil, "a client has one job at a time")
         self.job = job
-        if !isOfNode { gateway.busyClientCount += 1 }
+        if !isOfNode { gateway.waitSharing.addBusyClients(1) }
         start = (gateway.executor.host.monotonicNanoseconds, 0)
         startTime = gateway.now
         requestByteCount = byteCount
@@ -177,8 +177,7 @@ package final class Forwarder {
     }
 
     private func endJob() {
-        if job != nil, !isBlocked, !isOfNode { gateway.busyClientCount -= 1 }
-        assert(gateway.busyClientCount >= 0)
+        if job != nil, !isBlocked, !isOfNode { gateway.waitSharing.addBusyClients(-1) }
         job.take()?.end(self)
         (splitCommandNumber, repeatsReads) = (nil, false)
         cancelTimer()
@@ -191,7 +190,7 @@ package final class Forwarder {
 
     func noteBlocked() {
         guard !exchange(&isBlocked, with: true) else { return }
-        if !isOfNode { gateway.busyClientCount -= 1 }
+        if !isOfNode { gateway.waitSharing.addBusyClients(-1) }
         gateway.host.didBlock(session)
     }
 

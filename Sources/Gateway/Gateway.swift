@@ -18,7 +18,6 @@ package final class Gateway {
     private static let idleMilliseconds: Int64 = 10_000
     /// The next work then waits up to so long for the links to answer. A write to a dead owner would have an unknown outcome.
     private static let probeMilliseconds: Int64 = 250
-    private static let fastLinkNanoseconds: Int64 = 400_000
 
     @safe unowned(unsafe) let host: any GatewayHost
     let executor: Executor
@@ -41,8 +40,7 @@ package final class Gateway {
     /// The requests and replies that the jobs hold.
     var heldByteCount = 0
 
-    /// The clients whose jobs wait for other nodes, and not for keys.
-    var busyClientCount = 0
+    var waitSharing = WaitSharing()
 
     private let seed: UInt64
     private(set) var topology: Topology
@@ -67,8 +65,6 @@ package final class Gateway {
     /// Whether a link has opened or the members have changed, so that feeds may be missing somewhere.
     private var haveLinksChanged = false
     private(set) var isIdle = false
-    /// Whether a wait for a primary takes less time than the CPU that a run adds to a few dozen commands.
-    private(set) var hasFastLinks = false
     private var workTime: Int64?
     private var probeEnd: Int64?
 
@@ -211,12 +207,14 @@ package final class Gateway {
         outgoingByToken = Dictionary(uniqueKeysWithValues: links.outgoing.map { ($0.token, $0) })
     }
 
-    /// The longest round trip to a primary whose link is open, without the waits for busy workers.
-    private var roundTripNanoseconds: Int64 {
-        links.outgoing.reduce(0) { longest, link in
-            link.isOpen && link.multiplexer?.link != nil && topology.isPrimary(link.node)
-                ? max(longest, link.roundTrip.nanoseconds) : longest
-        }
+    private func measureLinks() {
+        let meters = links.outgoing.lazy.filter { [topology] in
+            $0.isOpen && $0.multiplexer?.link != nil && topology.isPrimary($0.node)
+        }.map { $0.roundTrip }
+        waitSharing.note(
+            areLinksFast: meters.allSatisfy { $0.isFast },
+            areWorkersBusy: meters.contains { $0.isQueueing }
+        )
     }
 
     func linkDidOpen() { haveLinksChanged = true }
@@ -324,7 +322,7 @@ package final class Gateway {
         for stream in closing.next { stream.abandon() }
         closing = (closing.later, [])
         runObstacles.tick(at: now)
-        hasFastLinks = roundTripNanoseconds < Self.fastLinkNanoseconds
+        measureLinks()
         // Subscribers and caches must soon learn of a dead link.
         isIdle =
             now - (workTime ?? now) > Self.idleMilliseconds && subscriptions?.isEmpty != false && !executor.hasListeners

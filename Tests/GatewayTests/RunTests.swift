@@ -3,11 +3,11 @@
 import ApusCluster
 import ApusConfiguration
 import ApusEngine
-import ApusGateway
 import ApusKeyspace
 import ApusProtocol
 import Testing
 
+@testable import ApusGateway
 @testable import ApusNodeSimulator
 @testable import ApusTransactions
 
@@ -23,7 +23,9 @@ extension GatewayCluster {
         cluster.adopt(maps(level: level))
         for entry in 0..<3 {
             for tag in ["a", "b", "c"] { cluster.say("MSET {\(tag)}warm 1 a 0 b 0 c 0", on: entry) }
-            cluster.replies(to: cluster.begin(keys(9).map { "DEL \($0)" }, on: entry))
+            let client = cluster.begin(keys(9).map { "DEL \($0)" }, on: entry)
+            cluster.replies(to: client)
+            cluster[entry].close(client.session)
             cluster[entry].gateway.resetStatistics()
         }
         return cluster
@@ -100,18 +102,37 @@ extension GatewayCluster {
         #expect(cluster.values(of: keys) == keys.map { _ in 2 } && cluster[0].gateway.counters.runCount == 2)
     }
 
-    @Test(arguments: [0, 1] as [Int64])
-    func `of many clients is a run only on slow links`(hopMilliseconds: Int64) {
-        for _ in 0..<4 {
-            cluster.step(milliseconds: 1000)
-            for _ in 0..<4 { cluster.step(milliseconds: hopMilliseconds) }
-        }
+    /// A simulated ping takes no time, so the links are fast, and no worker is busy.
+    @Test(arguments: [(0, 8), (1, 20)])
+    func `of many clients on fast links is a run only with a write quorum`(quorum: Int, runCount: Int) {
+        cluster[0].node.configure { $0.replicaWriteQuorum = quorum }
+        cluster.run(milliseconds: 1400)
         let clients = (0..<20).map { number in cluster.begin(GatewayCluster.keys(12, "\(number):").map { "INCR \($0)" })
         }
 
         for client in clients { #expect(cluster.replies(to: client) == repeated(":1", 12)) }
 
-        #expect(cluster[0].gateway.counters.runCount == (hopMilliseconds == 0 ? 8 : 20))
+        #expect(cluster[0].gateway.counters.runCount == runCount)
+    }
+
+    @Test(
+        arguments: [
+            ([100, 100, 100], true, false), ([100, 900, 900], true, true), ([1000, 1100, 900], false, false),
+        ] as [([Int64], Bool, Bool)]
+    )
+    func `learns from pings whether the network or the workers delay it`(
+        microseconds: [Int64],
+        isFast: Bool,
+        isQueueing: Bool
+    ) {
+        var meter = RoundTripMeter()
+
+        for sample in microseconds {
+            meter.notePing(at: 0)
+            meter.notePong(at: sample * 1000)
+        }
+
+        #expect(meter.isFast == isFast && meter.isQueueing == isQueueing)
     }
 
     @Test func `shows its earlier keys to KEYS as soon as a later one can be read`() {

@@ -302,7 +302,10 @@ final class OutgoingLink {
         guard pingedAt != nil else {
             guard !gateway.isIdle || gateway.now - heardAt >= Self.idlePingPause else { return }
             // The owner must hear of this node, too, even if it sends messages all the time.
-            guard gateway.now - heardAt >= Self.quietMilliseconds || gateway.now >= nextPingTime else { return }
+            guard
+                gateway.now - heardAt >= Self.quietMilliseconds || gateway.now >= nextPingTime
+                    || gateway.waitSharing.hasManyClients
+            else { return }
             pingedAt = gateway.now
             nextPingTime = gateway.now + Self.longestPingPause
             return ping(on: multiplexer)

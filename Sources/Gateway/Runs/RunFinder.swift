@@ -14,16 +14,20 @@ struct RunFinder {
     private static let greatestRequestByteCount = 32 << 10
     /// More reads in a row keep their own round, which locks nothing.
     private static let greatestReadCount = 64
-    /// From so many clients on, one turn of a worker serves the waits of several.
-    private static let sharingClientCount = 8
+    /// With a quorum, a run that saves so many waits pays even if they are cheap, unless conflicts cut it short.
+    private static let longRun = (waitCount: 64, byteCount: 3 << 10, commandLimit: 512)
 
     @safe private unowned(unsafe) let client: Forwarder
     @safe private unowned(unsafe) let gateway: Gateway
     private let shard: ShardAccess
     private let input: Bytes
+    /// The waits that a run must save; nil if it pays only in the place of transactions.
+    private let leastWaitCount: Int?
 
     /// Returns nil if the client gets no run now.
-    init?(_ input: Bytes, of client: Forwarder) {
+    ///
+    /// - Parameter isTransactionNext: whether the first request would be a transaction of its own.
+    init?(_ input: Bytes, of client: Forwarder, isTransactionNext: Bool) {
         self.client = client
         self.input = input
         gateway = client.gateway
@@ -32,6 +36,16 @@ struct RunFinder {
         guard gateway.settings.runs != .never, gateway.settings.consistency == .strict, !client.watchesElsewhere,
             gateway.topology.map.supports(.pipelineRuns), shard.mayForward(for: client.session)
         else { return nil }
+        if gateway.settings.runs == .always {
+            leastWaitCount = 2
+        } else if gateway.waitSharing.areWaitsCheap(withQuorum: shard.hasWriteQuorum) {
+            let mayBeLong =
+                input.count >= Self.longRun.byteCount && client.runs.commandLimit >= Self.longRun.commandLimit
+            leastWaitCount = shard.hasWriteQuorum && mayBeLong ? Self.longRun.waitCount : nil
+        } else {
+            leastWaitCount = WaitCount.ofTransaction + 2
+        }
+        guard leastWaitCount != nil || isTransactionNext else { return nil }
     }
 
     /// Returns the offset of the first request of a run; nil if none begins among the next commands.
@@ -71,12 +85,7 @@ struct RunFinder {
     }
 
     private func isWorthRun(_ waits: WaitCount) -> Bool {
-        guard waits.hasWrites else { return false }
-        if gateway.settings.runs == .always { return waits.count > 1 }
-        // On fast links without a quorum, many clients share their waits, which then cost less CPU than locks do.
-        let areWaitsCheap =
-            !shard.hasWriteQuorum && gateway.hasFastLinks && gateway.busyClientCount >= Self.sharingClientCount
-        return areWaitsCheap ? waits.transactionCount > 1 : waits.count > WaitCount.ofTransaction + 1
+        waits.transactionCount > 1 || waits.hasWrites && waits.count >= leastWaitCount ?? .max
     }
 
     /// Returns false if the request cannot be a part of a run.
