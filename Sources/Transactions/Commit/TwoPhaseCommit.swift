@@ -115,7 +115,7 @@ struct TwoPhaseCommit<Subject: Proposal> {
             if let commitment = continueCommit() { return commitment }
             return try giveUpIfOverdue()
         } catch {
-            abort()
+            sendAborts()
             phase = .ended
             throw error
         }
@@ -124,7 +124,7 @@ struct TwoPhaseCommit<Subject: Proposal> {
     /// Ends the attempt, because its client has left. `Recovery` completes one that is decided.
     mutating func cancel() {
         switch exchange(&phase, with: .ended) {
-        case .starting, .greeting, .voting: abort()
+        case .starting, .greeting, .voting: sendAborts()
         case .deciding: disconnect()
         case .committing(let committing, _): committing.disconnect(transport)
         case .ended: break
@@ -165,7 +165,7 @@ struct TwoPhaseCommit<Subject: Proposal> {
             do { try ask(voter) } catch { failure = error }
         }
         guard let failure else { return awaitedVoters.isEmpty }
-        abort()
+        sendAborts()
         guard awaitedVoters.isEmpty else { return false }
         throw failure
     }
@@ -238,7 +238,7 @@ struct TwoPhaseCommit<Subject: Proposal> {
             return nil
         }
         assert(isPreparing || roles.isRepeatable, "a timeout decides nothing")
-        abort()
+        sendAborts()
         // The other nodes must still get the abort. Without it, they would have to ask a home that may be dead.
         if case .voting = phase {
             for voter in awaitedVoters { transport.disconnect(on: roles.voters[voter]) }
@@ -249,7 +249,7 @@ struct TwoPhaseCommit<Subject: Proposal> {
     }
 
     /// Frees the keys. The home has not decided a change, and never will.
-    private mutating func abort() { Abort(proposal.id).send(to: exchange(&holders, with: []), transport) }
+    private mutating func sendAborts() { Abort(proposal.id).send(to: exchange(&holders, with: []), transport) }
 
     /// Leaves the open steps to `Recovery`. The home may have decided, so no abort must follow.
     private mutating func disconnect() {
