@@ -192,6 +192,19 @@ extension GatewayCluster {
         #expect(counts == [0, meetsLock ? 7 : 12])
     }
 
+    @Test func `gives the error of a write before it waits for a later one`() {
+        let holder = HeldKey(keys[7], on: cluster[1])
+        cluster[0].gateway.settings.runs = .never
+        let client = cluster.begin(["SET \(keys[0]) text", "INCR \(keys[0])", "INCR \(keys[7])"])
+
+        cluster.run(milliseconds: 100)
+        #expect(client.receive().withBytes(\.text) == "+OK\r\n-ERR value is not an integer or out of range\r\n")
+
+        holder.release()
+        cluster.run(milliseconds: 100)
+        #expect(client.receive().withBytes(\.text) == ":1\r\n")
+    }
+
     @Test func `runs no command twice if a crash takes a shortened intent back`() throws {
         let (holder, table) = (HeldKey(keys[7], on: cluster[1]), cluster[0].node.core.transactions)
         let client = cluster.begin(increments)

@@ -73,6 +73,8 @@ final class Batch: GatewayJob {
     private var isSplitByMove = false
     /// Whether the last redirect has shown that a script needs other shards.
     private var isUndone = false
+    /// Whether a write has got an error. Later writes still run, so the client must not wait for them to learn of it.
+    private var hasFailedWrite = false
     private var progressTime: Int64 = 0
     /// All parts before this one were sent.
     private var nextPart = 0
@@ -86,7 +88,7 @@ final class Batch: GatewayJob {
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         let isDone = exchangeParts(client, early: reply)
-        guard isDone || client.replyByteCount > Self.heldByteLimit else { return false }
+        guard isDone || hasFailedWrite || client.replyByteCount > Self.heldByteLimit else { return false }
         // Large replies leave in portions, so that they are not in memory twice.
         guard writeFinished(to: reply, byteLimit: Self.heldByteLimit, client.gateway) else {
             client.alert()
@@ -118,7 +120,7 @@ final class Batch: GatewayJob {
         if !inFlight.isEmpty { inFlight = InFlight() }
         requiredStream = nil
         topology = nil
-        nextPart = 0
+        (nextPart, hasFailedWrite) = (0, false)
         client.gateway.giveBack(self)
     }
 
@@ -225,6 +227,7 @@ final class Batch: GatewayJob {
         reply.version = client.session.version
         guard job.advance(client, reply) else { return false }
         crossShardJob.take()?.end(client)
+        if part.writes, reply.unsent.isError { hasFailedWrite = true }
         let (parts, state) = (plan.partsOfCommand(from: nextPart), replies.keep(reply))
         for index in parts { plan.parts[index].state = state }
         (nextPart, failedRoundCount, progressTime) = (parts.upperBound, 0, client.gateway.now)
@@ -331,6 +334,7 @@ final class Batch: GatewayJob {
                 if reply.isError, leadingError == nil { leadingError = reply.headLine.text }
             case .reply(let range):
                 plan.parts[index].state = .answered(lane: lane, range.shifted(by: stream.discardedCount))
+                if plan.parts[index].writes, stream.received[range].isError { hasFailedWrite = true }
                 removeFirst(of: lane)
                 progressTime = gateway.now
                 // While several parts are on their way, the retries belong to one that has failed.
@@ -395,6 +399,7 @@ final class Batch: GatewayJob {
 
     private func fail(_ index: Int, _ error: GatewayError?) {
         plan.parts[index].state = replies.keep(error)
+        if plan.parts[index].writes { hasFailedWrite = true }
     }
 
     // MARK: Results

@@ -6,13 +6,13 @@ struct SimulatedPipelines {
     typealias Write = (key: ListKey, number: Int)
 
     private var pipelines: [[Write]] = []
-    /// The pipelines whose clients have lost their entry node before any reply.
+    /// For each client that has lost its entry node, the writes without a reply.
     private var unanswered: [[Write]] = []
     /// The writes that a reader has missed, each with a later one that it has seen.
     private var gaps: [(missed: Int, seen: Int)] = []
 
     mutating func add(_ writes: [Write]) { pipelines.append(writes) }
-    mutating func noteLostEntry(of writes: [Write]) { unanswered.append(writes) }
+    mutating func noteLostEntry(before writes: ArraySlice<Write>) { unanswered.append(Array(writes)) }
 
     /// - Parameter lists: some lists at one moment.
     mutating func noteRead(of lists: [(key: ListKey, numbers: [Int])]) {

@@ -169,13 +169,12 @@ final class SimulatedTransactions {
     }
 
     private func endPipeline(of client: PipeliningClient, at now: Moment) {
-        guard !client.connection.isClosed else { return pipelines.noteLostEntry(of: client.writes) }
+        var answeredCount = 0
         client.connection.receive().withBytes { replies in
             var scanner = ReplyScanner()
             for write in client.writes {
-                guard let range = try? scanner.next(in: replies) else {
-                    return findings.append("\(now): a pipeline lacks a reply")
-                }
+                guard let range = try? scanner.next(in: replies) else { return }
+                answeredCount += 1
                 appends[write.number]?.isCommitted = isCommitted(
                     after: replies[range],
                     to: "a write of a pipeline",
@@ -183,6 +182,10 @@ final class SimulatedTransactions {
                 )
             }
         }
+        guard !client.connection.isClosed else {
+            return pipelines.noteLostEntry(before: client.writes[answeredCount...])
+        }
+        if answeredCount < client.writes.count { findings.append("\(now): a pipeline lacks a reply") }
         guard let worker = gateways.workers[client.entry] else { return }
         runCounts.all += worker.gateway.counters.runCount
         runCounts.shortened += worker.gateway.counters.shortenedRunCount
