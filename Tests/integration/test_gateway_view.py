@@ -98,6 +98,7 @@ def test_counters_do_not_fall_when_a_node_dies_and_returns(cluster):
 
 def test_monitor_shows_each_command_as_it_was_sent(cluster):
     monitor, wire = cluster.connect(cluster.nodes[4]), cluster.connect(cluster.nodes[0])
+    complete_info(monitor)  # MONITOR does not wait for a node whose link is still down after a restart.
     assert monitor.call("MONITOR") == "OK"
     wire.pipeline(LOAD)
     lines = [monitor.read() for _ in range(len(LOAD) + 1)]
