@@ -342,3 +342,12 @@ def test_tryagain_of_a_concurrent_script_leaves_no_write(start):
         replies = [one.read(), other.read()]
 
     assert [int(value or 0) for value in node.call("MGET", "key0", "key1")] == [not is_error(each) for each in replies]
+
+
+@pytest.mark.parametrize("keys", [("{a}1", "{a}2"), ("{b}1", "{b}2"), ("{b}1", "{c}2")])
+def test_the_flag_no_cluster_refuses_a_script_only_on_the_ordinary_port(cluster, wire, keys):
+    source = "#!lua flags=no-cluster\nreturn redis.call('MSET', KEYS[1], 1, KEYS[2], 2)"
+
+    assert wire.call("EVAL", source, 2, *keys) == "OK"
+    assert wire.call("MGET", *keys) == [b"1", b"2"]
+    assert "no-cluster" in cluster.primaries[2].call("EVAL", source, 2, "{a}1", "{a}2")

@@ -59,6 +59,8 @@ struct Script {
     }
 
     /// Throws if the flags of the script keep `command` from running it.
+    ///
+    /// - Parameter isInCluster: whether the client sees a cluster. A client of the gateway sees one server.
     func checkFlags(for command: Command, isInCluster: Bool, isStale: Bool = false) throws(ScriptError) {
         if flags?.contains(.noCluster) == true, isInCluster {
             throw ScriptError("Can not run script on cluster, 'no-cluster' flag is set.")

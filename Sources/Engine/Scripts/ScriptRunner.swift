@@ -110,7 +110,7 @@ final class ScriptRunner {
         if script.isNew { executor.core.scripts.add(script.program, isEvictable: true) }
         try script.checkFlags(
             for: command,
-            isInCluster: executor.isClusterEnabled,
+            isInCluster: executor.isClusterEnabled && !session.isRouted,
             isStale: executor.obstacles.contains(.stale)
         )
         self.script = script

@@ -84,7 +84,7 @@ package final class ScriptInterpreter {
                 if let code = programs.code(of: script) { code } else {
                     try programs.compile(script.program)[script.index]
                 }
-            try script.checkFlags(for: statement.command, isInCluster: true)
+            try script.checkFlags(for: statement.command, isInCluster: false)
             run = Run(
                 statement: statement,
                 script: script,
