@@ -351,3 +351,19 @@ def test_the_flag_no_cluster_refuses_a_script_only_on_the_ordinary_port(cluster,
     assert wire.call("EVAL", source, 2, *keys) == "OK"
     assert wire.call("MGET", *keys) == [b"1", b"2"]
     assert "no-cluster" in cluster.primaries[2].call("EVAL", source, 2, "{a}1", "{a}2")
+
+
+@pytest.mark.parametrize("key", ["{a}cart", "{b}cart"])
+@pytest.mark.parametrize("options", [["NOLOOP"], []])
+def test_a_key_that_a_script_reads_after_its_change_stays_tracked(cluster, wire, key, options):
+    reader = cluster.connect(cluster.primaries[2], version=3)
+    reader.pipeline([("CLIENT", "TRACKING", "ON", *options), ("GET", key)])
+    reader.begin("EVAL", "redis.call('SET', KEYS[1], 1) return redis.call('GET', KEYS[1])", 1, key)
+    invalidation = [b"invalidate", [key.encode()]]
+    assert reader.read() == b"1"
+    if not options:
+        assert reader.read() == invalidation
+
+    wire.call("SET", key, 2)
+
+    assert reader.read() == invalidation

@@ -23,14 +23,22 @@ package struct HeldMessage: Sendable {
 
 /// A worker has one, and the partitions stay locked while it is open. Thread: the worker's.
 final class TentativeRun {
+    private enum KeyUse: Equatable {
+        case write
+        /// The key only has news for its blocked clients.
+        case amendment
+        /// A client with tracking has read the key. An earlier change must not make the server forget that.
+        case read(by: SessionAddress)
+    }
+
     let undoLog = UndoLog()
     /// Whether a script has met something that it cannot do here, so that the run must be undone.
     var isAbandoned = false
     /// Whether the changes will run again, as those of a transaction across shards.
     private(set) var keepsDrafts = false
     @safe private unowned(unsafe) let executor: Executor
-    /// Whether each changed key was written, or only has news for its blocked clients.
-    private var changes: [(key: KeyName, isWritten: Bool)] = []
+    /// Begins with a change.
+    private var uses: [(key: KeyName, use: KeyUse)] = []
     private var messages: [HeldMessage] = []
     private var changeCount = 0
 
@@ -74,7 +82,7 @@ final class TentativeRun {
     // MARK: Beginning and ending
 
     func begin(keepingDrafts: Bool = false) {
-        assert(executor.frame.tentative == nil && changes.isEmpty && messages.isEmpty)
+        assert(executor.frame.tentative == nil && uses.isEmpty && messages.isEmpty)
         executor.recordEffects()
         executor.frame.tentative = self
         isAbandoned = false
@@ -86,11 +94,15 @@ final class TentativeRun {
     func commit() {
         executor.frame.tentative = nil
         undoLog.commit()
-        guard !changes.isEmpty || !messages.isEmpty else { return }
-        for (name, isWritten) in exchange(&changes, with: []) {
+        guard !uses.isEmpty || !messages.isEmpty else { return }
+        for (name, use) in exchange(&uses, with: []) {
             name.bytes.withBytes { bytes in
-                let kind: KeyChange.Kind = isWritten ? .written : .amended(mayUnblock: true)
-                executor.report(kind, of: executor.core.partitions.key(bytes), database: name.database)
+                let key = executor.core.partitions.key(bytes)
+                switch use {
+                case .write: executor.report(.written, of: key, database: name.database)
+                case .amendment: executor.report(.amended(mayUnblock: true), of: key, database: name.database)
+                case .read(let client): executor.tracker.remember(key, for: client)
+                }
             }
         }
         exchange(&messages, with: []).forEach(executor.broker.release)
@@ -101,7 +113,7 @@ final class TentativeRun {
         executor.frame.tentative = nil
         executor.call.effects?.removeAll()
         executor.call.addChanges(changeCount - executor.call.changeCount)
-        changes = []
+        uses = []
         return exchange(&messages, with: [])
     }
 
@@ -121,20 +133,31 @@ final class TentativeRun {
 
     /// Returns false for an event, which becomes a held message on its usual way.
     func holds(_ kind: KeyChange.Kind, of key: Key, database: Int) -> Bool {
-        let isWritten: Bool
+        let use: KeyUse
         switch kind {
-        case .written, .deleted, .renamed: isWritten = true
-        case .amended(mayUnblock: true): isWritten = false
+        case .written, .deleted, .renamed: use = .write
+        case .amended(mayUnblock: true): use = .amendment
         default: return false
         }
+        // A held read may give the key its first observer.
         let isNeeded =
-            executor.observers(of: key).areNeeded || executor.adopted.isBroadcasting
+            !uses.isEmpty || executor.observers(of: key).areNeeded || executor.adopted.isBroadcasting
             || executor.adopted.isWritableReplica
         executor.observers(of: key).changeTimes?.noteChange(of: key)
-        guard isNeeded, !keepsDrafts else { return true }
-        let change = (key: KeyName(key.bytes.array, in: database), isWritten: isWritten)
-        if changes.last.map({ $0 != change }) ?? true { changes.append(change) }
+        if isNeeded, !keepsDrafts { hold(use, of: key, database: database) }
         return true
+    }
+
+    /// Returns false if the read can be remembered at once, because no change is held before it.
+    func holds(readOf key: Key, by client: SessionAddress) -> Bool {
+        guard !uses.isEmpty else { return false }
+        hold(.read(by: client), of: key, database: executor.call.database)
+        return true
+    }
+
+    private func hold(_ use: KeyUse, of key: Key, database: Int) {
+        let held = (key: KeyName(key.bytes.array, in: database), use: use)
+        if uses.last.map({ $0 != held }) ?? true { uses.append(held) }
     }
 
     func hold(_ message: HeldMessage) { messages.append(message) }

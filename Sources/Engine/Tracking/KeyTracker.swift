@@ -79,6 +79,7 @@ public final class KeyTracker {
     }
 
     func remember(_ key: Key, for client: SessionAddress) {
+        if executor.frame.tentative?.holds(readOf: key, by: client) == true { return }
         let observers = executor.observers(of: key)
         let isFirst = observers.tracked.isEmpty
         let name = HashableBytes(key.bytes)
