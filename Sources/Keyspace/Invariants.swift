@@ -78,7 +78,7 @@ extension Keyspace {
                 guard let listed = fields.listedExpiry else { return }
                 let place = list?.find(entry.key, hash: environment.hasher.hash(of: entry.key))
                 precondition(place.flatMap { list?[$0].expiry } == listed, "a hash is listed with the wrong time")
-                precondition(listed <= dueTime(of: fields), "a hash is listed too late")
+                precondition(listed <= max(dueTime(of: fields), now), "a hash is listed too late")
                 volatile += 1
             }
         }

@@ -3,7 +3,8 @@
 // A volatile hash is one that has fields with an expiry. Each database lists its volatile hashes in a table of
 // elements. An element contains the key of a hash and, as its expiry, a time before which no field of the hash expires.
 // So the search for expired fields reads no other keys. A large hash has a later time if it must pause between two
-// searches. The list contains keys and not addresses, because defragmentation and EXPIRE move entries.
+// searches, and so has a hash that a search found locked. The list contains keys and not addresses, because
+// defragmentation and EXPIRE move entries.
 //
 // The list contains the visible volatile hashes of the database. Code that removes a hash from the database unlists it,
 // code that inserts one lists it, and a command that may change the expiry of fields calls `noteFields`. Hashes in
@@ -43,7 +44,7 @@ extension Keyspace {
         }
         // A listed time that is too early does no harm: the search then corrects it.
         if let listed = fields.listedExpiry, listed <= dueTime(of: fields) { return }
-        list(fields, under: key, in: database)
+        list(fields, under: key, in: database, at: dueTime(of: fields))
     }
 
     /// The time after which a hash is searched for expired fields.
@@ -52,10 +53,9 @@ extension Keyspace {
     }
 
     /// Lists a volatile hash, or updates its time if it is already listed.
-    private func list(_ fields: ElementTable, under key: Key, in database: Int) {
+    private func list(_ fields: ElementTable, under key: Key, in database: Int, at time: Int64) {
         let list = self[database].volatileHashes ?? ElementTable(holdingValues: false, memory: memory)
         self[database].volatileHashes = list
-        let time = dueTime(of: fields)
         if let place = list.find(key.bytes, hash: key.hash) {
             list.setExpiry(time, at: place, memory: memory)
         } else {
@@ -147,8 +147,12 @@ extension Keyspace {
             let key = self.key(list[place].field)
             // If the key itself has expired, `find` removes and unlists it.
             guard let entry = find(key, in: database, writing: true)?.entry else { continue }
-            guard !isPinned(entry) else { return }
-            expireFields(of: entry, key, in: database, budget: &budget)
+            if isPinned(entry) {
+                // It is due again in the next millisecond, and the search goes on with the other hashes.
+                self.list(HashValue(entry: entry, keyspace: self).table, under: key, in: database, at: now)
+            } else {
+                expireFields(of: entry, key, in: database, budget: &budget)
+            }
         }
     }
 
@@ -169,7 +173,8 @@ extension Keyspace {
         if fields.volatileCount == 0 {
             unlist(fields, under: key.bytes, hash: key.hash, in: database)
         } else if budget > 0 || fields.sweepPause == 0 {
-            list(fields, under: key, in: database)  // Otherwise, the hash stays due, and its search continues.
+            // Otherwise, the hash stays due, and its search continues.
+            list(fields, under: key, in: database, at: dueTime(of: fields))
         }
     }
 }

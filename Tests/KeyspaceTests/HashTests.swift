@@ -277,6 +277,24 @@ private struct Run {
         keyspace.checkInvariants()
     }
 
+    @Test func `expire beside a locked one, which follows when it is free`() {
+        let (keyspace, pinned) = (Keyspace.slotted(), PinnedKeys())
+        Self.filled(keyspace)
+        let locked = keyspace.with("{0}:0") { [$0.hash] }
+        keyspace.pinnedKeys = pinned
+        pinned.add(1, to: locked)
+
+        keyspace.now += 1000
+        while keyspace.expireFieldsSlice(budget: 100) {}
+        #expect(keyspace.volatileHashCount(in: 0) == 1)
+        keyspace.checkInvariants()
+
+        pinned.add(-1, to: locked)
+        keyspace.now += 1
+        while keyspace.expireFieldsSlice(budget: 100) {}
+        #expect(keyspace.volatileHashCount(in: 0) == 0)
+    }
+
     @Test func `are no longer listed after a flush of their slot or database`() {
         let keyspace = Keyspace.slotted()
         Self.filled(keyspace)
