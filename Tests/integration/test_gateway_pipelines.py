@@ -122,3 +122,19 @@ def test_a_killed_entry_node_leaves_a_prefix(cluster):
         wait_for_value(0, lambda node=node: counter(node, "reservations"))
     present = [bool(value) for value in reader.call("MGET", *keys)]
     assert [is_there for is_there, _ in itertools.groupby(present)] in ([True], [True, False])
+
+
+def test_paths_with_many_places_stop_growing_near_maxmemory(cluster):
+    wire, keys = connect(cluster, cluster.nodes[0]), [f"document:{number}" for number in range(600)]
+
+    def used():
+        return max(int(fields(node.call("INFO", "memory"))["used_memory"]) for node in cluster.primaries)
+
+    wire.pipeline([["JSON.SET", key, "$", str([0] * 1000)] for key in keys])
+    limit = used() + (4 << 20)
+    cluster.configure("maxmemory", limit)
+
+    replies = wire.pipeline([["JSON.SET", key, "$[*]", f'"{"x" * 200}"'] for key in keys])
+
+    assert "OK" in replies and any(reply.startswith("OOM") for reply in replies)
+    assert used() < limit + (4 << 20)

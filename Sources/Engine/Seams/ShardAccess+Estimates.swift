@@ -56,7 +56,8 @@ extension ShardAccess {
             guard mayGrow, entry.type != .list else { return }
             estimate.growthByteCount += entry.type == .string || entry.type == .boxed ? whole : whole / 4
             if entry.type == .boxed, !command.flags.contains(.fast) {
-                estimate.repeatedGrowthByteCount += whole * min(statement.words.byteCount, 1 << 16) / 16
+                // A place takes at least two bytes, and each can get a copy of the request.
+                estimate.repeatedGrowthByteCount += whole / 2 * min(statement.words.byteCount, 1 << 16)
             }
         }
         return estimate
