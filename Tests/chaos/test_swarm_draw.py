@@ -1,4 +1,4 @@
-"""What a seed of the swarm draws, how options change it, and how a failure shrinks."""
+"""Tests the draws of the swarm's seeds, the options that change them, and the shrinking of a failure."""
 
 import runpy
 from pathlib import Path

@@ -37,7 +37,7 @@ final class TentativeRun {
     /// Whether the changes will run again, as those of a transaction across shards.
     private(set) var keepsDrafts = false
     @safe private unowned(unsafe) let executor: Executor
-    /// Begins with a change.
+    /// The held changes and reads in their order. The first one is always a change.
     private var uses: [(key: KeyName, use: KeyUse)] = []
     private var messages: [HeldMessage] = []
     private var changeCount = 0

@@ -73,7 +73,7 @@ final class Batch: GatewayJob {
     private var isSplitByMove = false
     /// Whether the last redirect has shown that a script needs other shards.
     private var isUndone = false
-    /// Whether a write has got an error. Later writes still run, so the client must not wait for them to learn of it.
+    /// Whether a write has got an error. Finished replies then leave at once, because later writes still run.
     private var hasFailedWrite = false
     private var progressTime: Int64 = 0
     /// All parts before this one were sent.

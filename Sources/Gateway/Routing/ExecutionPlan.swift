@@ -49,7 +49,7 @@ enum ExecutionPlan: Equatable {
 
     static let abortText = "EXECABORT Transaction discarded because of"
 
-    /// What the entry node has tried already.
+    /// The entry node's earlier attempt to run the request.
     enum Progress {
         case none
         /// The executor cannot or must not run the request.

@@ -1,4 +1,4 @@
-// What the earlier runs of one client have shown: how long the next one should be, and when it may begin.
+// Chooses the length and the start of a client's next run from the results of its earlier runs.
 
 internal import ApusTransactions
 

@@ -71,7 +71,7 @@ package struct RunAttempt {
 
     package mutating func cancel() { commit.cancel() }
 
-    /// Nothing has changed.
+    /// Returns the outcome of a run that was aborted, and so has changed no key.
     private func outcome(after failure: AttemptFailure) -> Outcome {
         switch failure {
         case .answer(.conflict, _), .answer(.unknown, _):

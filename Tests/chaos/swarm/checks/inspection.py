@@ -23,7 +23,7 @@ MOMENTS_PER_ROUND = 5
 
 @dataclass(frozen=True)
 class Expectation:
-    """What the clients know about the data."""
+    """The clients' knowledge of the data."""
 
     ledger: Ledger
     cache: Cache | None

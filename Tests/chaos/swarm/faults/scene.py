@@ -1,4 +1,4 @@
-"""What a fault needs to know about its round."""
+"""Gives a fault the facts about its round."""
 
 import itertools
 import random
@@ -16,7 +16,7 @@ from workload import slot_of
 
 @dataclass
 class Effects:
-    """What the faults of a round tell the checks."""
+    """The faults of a round report their effects here, and the checks read them."""
 
     #: The bytes of the values that one command has read.
     read_bytes: int = 0
