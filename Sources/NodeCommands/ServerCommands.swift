@@ -18,6 +18,7 @@ enum ServerCommands {
         "Returns the server's time in seconds and microseconds.",
         arity: .exactly(1),
         flags: [.loading, .stale, .fast],
+        traits: .usesClock,
         group: .server,
         since: "2.6.0",
         tips: ["nondeterministic_output"],

@@ -30,7 +30,7 @@ extension KeyCommands {
         arity: .atLeast(4),
         keys: .one(at: 1, [.overwrite, .update]),
         flags: [.write, .denyoom],
-        traits: .takesSize,
+        traits: [.takesSize, .usesClock],
         group: .generic,
         since: "2.6.0",
         history: restoreHistory,

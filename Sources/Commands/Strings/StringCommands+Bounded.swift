@@ -10,6 +10,7 @@ extension StringCommands {
         arity: .atLeast(2),
         keys: .one(at: 1, [.readWrite, .access, .update]),
         flags: [.write, .denyoom, .fast],
+        traits: .usesClock,
         group: .string,
         since: "8.8.0",
         syntax: """

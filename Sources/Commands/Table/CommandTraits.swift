@@ -57,6 +57,8 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let readsValueByOption = CommandTraits(rawValue: 1 << 27)
     /// A number among its arguments can make its value or its reply much larger than its request and its key.
     public static let takesSize = CommandTraits(rawValue: 1 << 28)
+    /// It can set an expiry from the present time, or tell that time or the rest of a lifetime.
+    public static let usesClock = CommandTraits(rawValue: 1 << 30)
 
     // MARK: Indexes
 
