@@ -32,7 +32,7 @@ enum Sandbox {
             return result, metatable
         end
 
-        -- `SourceTranslator` inserts calls of these functions.
+        -- `SourceTranslator` and `StatementMarker` insert calls of these functions.
         local select, list = select, swift.list
         local inserted = {__results = function(...) return ... end, __list = list}
         function inserted.__arg(...)
@@ -40,6 +40,8 @@ enum Sandbox {
             arg.n = select('#', ...)
             return arg
         end
+        local dropping = {[swift.redis.call] = swift.dropping.call, [swift.redis.pcall] = swift.dropping.pcall}
+        function inserted.__dropping(callee) return dropping[callee] or callee end
 
         local function strict(content)
             return setmetatable(content, {__index = function(_, name)

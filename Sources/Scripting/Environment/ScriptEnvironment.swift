@@ -51,6 +51,7 @@ public final class ScriptEnvironment {
         server = ServerLibrary(host: host, version: version)
         json = JSONLibrary(machine)
         globals = Self.openSandbox(in: machine, server, loader, json)
+        machine.marksStatements = host is any DeferringScriptHost
         machine.poll = { [unowned machine, unowned host] in if let text = host.pollScript() { machine.abort(text) } }
     }
 
@@ -67,7 +68,7 @@ public final class ScriptEnvironment {
             "abort": { $0.pushAbortValue() }, "cjson": { json.push(on: $0.stack) },
             "cmsgpack": MessagePackLibrary.push, "struct": StructLibrary.push, "patterns": PatternLibrary.push,
             "random": RandomLibrary.push, "numbers": FormatLibrary.push, "redis": server.push,
-            "loader": { server.push(with: loader, on: $0) },
+            "dropping": server.pushStatements, "loader": { server.push(with: loader, on: $0) },
         ]
         for (name, push) in parts {
             push(machine)

@@ -18,6 +18,21 @@ public protocol ScriptHost: AnyObject {
     func pollScript() -> String?
 }
 
+/// A host whose commands take a round trip, which it can save if the script drops their results.
+package protocol DeferringScriptHost: ScriptHost {
+    /// Like `runForScript`, but may return a null, and run the command later.
+    func runForScript(_ arguments: Arguments, version: UInt8, use: ReplyUse) -> Bytes
+}
+
+/// The part of a reply that a script looks at.
+package enum ReplyUse {
+    case whole
+    /// The call is `redis.call` as a statement.
+    case onlyError
+    /// The call is `redis.pcall` as a statement.
+    case nothing
+}
+
 /// The reason why a script, a library or a command about them is refused.
 public struct ScriptError: Error, Equatable {
     /// The error for the client. It begins with its code.

@@ -9,6 +9,7 @@ final class ServerLibrary {
     var protocolVersion: UInt8 = 2
 
     @safe private unowned(unsafe) let host: any ScriptHost
+    @safe private unowned(unsafe) let deferringHost: (any DeferringScriptHost)?
     private let version: String
     private let arguments = ArgumentVector()
 
@@ -17,6 +18,7 @@ final class ServerLibrary {
 
     init(host: any ScriptHost, version: String) {
         self.host = host
+        deferringHost = host as? any DeferringScriptHost
         self.version = version
     }
 
@@ -37,6 +39,14 @@ final class ServerLibrary {
     func push(with loader: LibraryLoader, on machine: LuaMachine) {
         machine.pushLibrary(["log": log, "register_function": loader.register])
         setCommonConstants(machine.stack)
+    }
+
+    /// Pushes the functions that replace `call` and `pcall` in a statement.
+    func pushStatements(on machine: LuaMachine) {
+        machine.pushLibrary([
+            "call": { machine, stack throws(LuaError) in try self.runStatement(.onlyError, machine, stack) },
+            "pcall": { machine, stack throws(LuaError) in try self.runStatement(.nothing, machine, stack) },
+        ])
     }
 
     private func setCommonConstants(_ stack: LuaStack) {
@@ -84,6 +94,22 @@ final class ServerLibrary {
         } catch {
             guard case .value = error else { throw error }
             return 1
+        }
+    }
+
+    private func runStatement(_ use: ReplyUse, _ machine: LuaMachine, _ stack: LuaStack) throws(LuaError) -> Int {
+        do throws(LuaError) {
+            let words = try command(on: stack, machine)
+            let reply =
+                deferringHost?.runForScript(words, version: protocolVersion, use: use)
+                ?? host.runForScript(words, version: protocolVersion)
+            guard reply[0] == "-" else { return 0 }
+            stack.truncate(to: 0)
+            try ReplyReader.push(reply, on: stack, machine)
+            throw .value
+        } catch {
+            guard use == .nothing, case .value = error else { throw error }
+            return 0
         }
     }
 

@@ -27,7 +27,7 @@ struct Lexer {
     }
 
     private let source: Bytes
-    private var offset = 0
+    private(set) var offset = 0
 
     init(_ source: Bytes) { self.source = source }
 
@@ -65,6 +65,24 @@ struct Lexer {
         return .symbol(text)
     }
 
+    mutating func nextAfterSpace() -> Token {
+        _ = skipSpace()
+        return next()
+    }
+
+    func peek() -> Token {
+        var ahead = self
+        return ahead.nextAfterSpace()
+    }
+
+    /// Whether the next token would call or index an expression that ends with a parenthesis.
+    var continuesPrefixExpression: Bool {
+        switch peek() {
+        case .string: true
+        case let token: token.is("(") || token.is("{") || token.is("[") || token.is(".") || token.is(":")
+        }
+    }
+
     /// After a `{`, skips `...}` on the same line. Does not skip it if the next token would continue an expression in
     /// parentheses, but not a table.
     mutating func skipListOfArguments() -> Bool {
@@ -74,14 +92,8 @@ struct Lexer {
             guard ahead.continues(with: part) else { return false }
             ahead.offset += part.utf8CodeUnitCount
         }
-        let end = ahead.offset
-        _ = ahead.skipSpace()
-        switch ahead.next() {
-        case .string: return false
-        case let token:
-            if token.is("(") || token.is("{") || token.is("[") || token.is(".") || token.is(":") { return false }
-        }
-        offset = end
+        guard !ahead.continuesPrefixExpression else { return false }
+        offset = ahead.offset
         return true
     }
 

@@ -15,6 +15,8 @@ final class LuaMachine {
     let stack: LuaStack
     /// Called regularly while a script runs. It may call `abort`.
     var poll: () -> Void = {}
+    /// Whether sources pass the `StatementMarker`.
+    var marksStatements = false
     /// The captures of the last pattern match.
     var captures = [PatternMatcher.Capture](repeating: .init(), count: PatternMatcher.captureLimit)
 
@@ -72,7 +74,13 @@ final class LuaMachine {
             stack.push("the source is longer than \(Self.longestSource) bytes")
             return false
         }
-        return compile(forLuaJIT: SourceTranslator.translate(source), name: name, on: stack)
+        let translated = SourceTranslator.translate(source)
+        if marksStatements {
+            if compile(forLuaJIT: translated.withBytes(StatementMarker.mark), name: name, on: stack) { return true }
+            // A mark must neither appear in an error, nor take a source beyond a limit of the compiler.
+            stack.pop()
+        }
+        return compile(forLuaJIT: translated, name: name, on: stack)
     }
 
     /// Like `compile`, for source text that needs no translation.
