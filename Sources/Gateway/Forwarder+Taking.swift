@@ -75,7 +75,12 @@ extension Forwarder {
         }
         guard plan.fitsBatch, !first.command.runsTransaction else {
             counted = ForwardedCommand(first, of: session, shard, isUndone: isUndone)
-            return begin(makeJob(plan, for: first), for: first)
+            let transaction = first.command.runsTransaction ? session.transaction : nil
+            let job = makeJob(plan, for: first)
+            guard !isUndone, plan == .transaction(.interactive), let crossing = job as? CrossShardJob else {
+                return begin(job, for: first)
+            }
+            return begin(UntriedScriptJob(crossing, for: first, transaction, self), for: first)
         }
 
         let batch = gateway.takeBatch()

@@ -23,6 +23,8 @@ protocol GatewayJob: AnyObject {
     func stopWaiting(error: String?)
     /// Whether its requests only prepare the command, which has not begun.
     var isPreparing: Bool { get }
+    /// Whether it runs a script that makes progress. One server would complete that without its client.
+    var isWorking: Bool { get }
     /// Writes the replies of the first commands that are done, because the job ends early.
     func writeFinishedReplies(_ client: Forwarder, _ reply: ReplyBuffer)
 }
@@ -30,6 +32,7 @@ protocol GatewayJob: AnyObject {
 extension GatewayJob {
     func stopWaiting(error: String?) {}
     var isPreparing: Bool { false }
+    var isWorking: Bool { false }
     func writeFinishedReplies(_ client: Forwarder, _ reply: ReplyBuffer) {}
 }
 
@@ -211,6 +214,10 @@ package final class Forwarder {
     /// A command that has not reached its owner in time ends. `Recovery` completes a transaction that is decided.
     private func mayGoOnWithoutClient() -> Bool {
         guard let job else { return true }
+        if job.isWorking {
+            wake(at: gateway.now + 100)
+            return true
+        }
         let end =
             startTime + Session.graceMilliseconds(isBlocking: session.lastCommand?.flags.contains(.blocking) == true)
         guard gateway.now < end else { return !job.isPreparing && allStreams.contains(where: \.isWatchedByOwner) }

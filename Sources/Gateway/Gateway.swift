@@ -350,9 +350,13 @@ package final class Gateway {
 
     /// The bytes that are on their way. They are freed in a moment, so they must evict no key.
     package var queuedByteCount: Int {
-        active.outgoing.reduce(heldByteCount) { $0 + ($1.multiplexer?.bufferedByteCount ?? 0) }
+        active.outgoing.reduce(heldByteCount + coordination.luaByteCounts.running) {
+            $0 + ($1.multiplexer?.bufferedByteCount ?? 0)
+        }
             + active.incoming.reduce(0) { $0 + $1.multiplexer.bufferedByteCount }
     }
+
+    package var idleLuaByteCount: Int { coordination.luaByteCounts.idle }
 
     package func resetStatistics() {
         counters = GatewayCounters()

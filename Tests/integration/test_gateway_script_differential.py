@@ -24,6 +24,8 @@ pytestmark = pytest.mark.apus_only
 SCRIPT = """local own = {}
 function own.FAIL() error('failed') end
 function own.CALL(...) return redis.call(...) end
+function own.DROP(...) redis.pcall(...) return 0 end
+function own.TRY(...) return pcall(function(...) redis.call(...) end, ...) and 1 or 0 end
 function own.CAUGHT(...) return pcall(redis.call, ...) and 1 or 0 end
 function own.SCANALL(...)
     local cursor, found, keys = '0', {}, {}
@@ -115,6 +117,9 @@ class Program(plain.Program):
         calls = [make(self) for make in makers]
         # A script that begins on the shard of its first call has something to undo there.
         keys = self.one_of([], self.random.sample(KEYS, 2), *[calls[0][1:2]] * 3)
+        # Statements travel in batches.
+        prefixes = self.one_of([[]], [[], ["DROP"], ["DROP"], ["TRY"]])
+        calls = [words if f"own.{words[0]}(" in SCRIPT else [*self.one_of(*prefixes), *words] for words in calls]
         arguments = [b"".join(as_bytes(word) + b";" for word in words) for words in calls]
         # A node cannot know of a new source that it needs several shards.
         new = ("EVAL", f"{SCRIPT} -- {self.random.random()}")

@@ -34,12 +34,14 @@ public enum ClusterFeature: Sendable {
     case fullSearch
     /// The node takes the steps with which a part of a pipeline runs as one transaction.
     case pipelineRuns
+    /// The node runs several calls of a script in one step.
+    case batchedCalls
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
-        case .pipelineRuns: .apus13
+        case .pipelineRuns, .batchedCalls: .apus13
         }
     }
 }

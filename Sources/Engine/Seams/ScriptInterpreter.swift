@@ -3,7 +3,7 @@
 package import ApusCommands
 internal import ApusKeyspace
 package import ApusProtocol
-internal import ApusScripting
+package import ApusScripting
 internal import Synchronization
 
 /// A command of a script or MULTI, which this node has admitted.
@@ -15,6 +15,7 @@ package struct ScriptCall {
     package var readers = Effects.Readers.all
     /// Whether a shard without free memory must not run it.
     package var needsMemory = false
+    package var use = ReplyUse.whole
 
     package init(_ statement: Statement, version: UInt8) {
         self.statement = statement
@@ -22,13 +23,15 @@ package struct ScriptCall {
     }
 }
 
-/// Both functions may suspend the fiber of the script. If one returns false, the script ends, and cannot catch that.
+/// The functions with a result may suspend the fiber. If one returns false, the script ends, and cannot catch that.
 package protocol ScriptCallRouter: AnyObject {
     /// Whether commands that need memory are refused until the first write, as on a full server.
     var isOutOfMemory: Bool { get }
     func perform(_ call: ScriptCall, replyingTo reply: ReplyBuffer) -> Bool
-    /// Lets the worker serve other clients for a turn.
-    func yield() -> Bool
+    /// Waits for the calls that `perform` has deferred.
+    func completeCalls() -> Bool
+    /// Lets the worker serve other clients, if the script has had its slice of time.
+    func yieldIfDue() -> Bool
     /// The script has exceeded `busy-reply-threshold`.
     func scriptDidBecomeSlow(busyText: String)
 }
@@ -48,8 +51,6 @@ package final class ScriptInterpreter {
         var hasWritten = false
     }
 
-    /// The time for which Lua computes before the worker gets a turn.
-    private static let sliceMicroseconds: Int64 = 1000
     package static let killedText = "ERR " + ScriptRunner.killedText
 
     @safe private unowned(unsafe) let executor: Executor
@@ -57,10 +58,12 @@ package final class ScriptInterpreter {
     private let callReply = ReplyBuffer(capacity: 256)
     private var run: Run?
     private var slow: SlowScript?
-    /// The value of the processor's counter at which `pollScript` must act.
+    /// The value of the processor's counter at which the loading of a library fails.
     private var deadline = UInt64.max
 
     package init(_ shard: ShardAccess) { executor = shard.executor }
+
+    package var usedBytes: Int { environments.usedBytes.scripts + environments.usedBytes.functions }
 
     /// Runs EVAL or one of its kin, and writes its reply.
     ///
@@ -95,7 +98,6 @@ package final class ScriptInterpreter {
                 startTime: executor.now,
                 database: statement.database
             )
-            deadline = ticks(inMicroseconds: Self.sliceMicroseconds)
             if executor.obstacles.contains(.monitored) {
                 executor.monitors.show(statement.command, arguments, session, from: .gateway)
             }
@@ -164,8 +166,12 @@ package final class ScriptInterpreter {
     }
 }
 
-extension ScriptInterpreter: ScriptHost {
+extension ScriptInterpreter: DeferringScriptHost {
     package func runForScript(_ arguments: Arguments, version: UInt8) -> Bytes {
+        runForScript(arguments, version: version, use: .whole)
+    }
+
+    package func runForScript(_ arguments: Arguments, version: UInt8, use: ReplyUse) -> Bytes {
         guard let present = run else { preconditionFailure("the sandbox offers commands only to running scripts") }
         guard let command = ScriptCallRules(executor: executor, session: present.session).command(for: arguments) else {
             return refuse(ScriptCallRules.unknownCommandText)
@@ -179,6 +185,7 @@ extension ScriptInterpreter: ScriptHost {
             version: version
         )
         call.isInScript = true
+        call.use = use
         call.readers = present.readers
         call.needsMemory = present.script.flags == nil && command.flags.contains(.denyoom)
         callReply.clear()
@@ -187,7 +194,6 @@ extension ScriptInterpreter: ScriptHost {
             present.environment.abort(ScriptRunner.undoneText)
             return refuse("ERR " + ScriptRunner.undoneText)
         }
-        deadline = ticks(inMicroseconds: Self.sliceMicroseconds)
         if command.flags.contains(.write) { run?.hasWritten = true }
         run?.database = call.statement.database(after: callReply.unsent)
         return callReply.count > executor.settings.scriptByteLimit
@@ -205,16 +211,16 @@ extension ScriptInterpreter: ScriptHost {
         run?.readers = [inFile ? .file : [], forReplicas ? .replicas : []]
     }
 
-    package func logForScript(_ text: String, level: Int) { executor.host.logForScript(text, level: level) }
+    package func logForScript(_ text: String, level: Int) {
+        // The line cannot be taken back, and an earlier call may have failed.
+        if let run, !run.router.completeCalls() { return run.environment.abort(ScriptRunner.undoneText) }
+        executor.host.logForScript(text, level: level)
+    }
 
     package func pollScript() -> String? {
-        let isDue = executor.core.ticks.now() >= deadline
-        guard let run else { return isDue ? "FUNCTION LOAD timeout" : nil }
+        guard let run else { return executor.core.ticks.now() >= deadline ? "FUNCTION LOAD timeout" : nil }
         announceIfSlow(run)
-        if isDue {
-            guard run.router.yield() else { return ScriptRunner.undoneText }
-            deadline = ticks(inMicroseconds: Self.sliceMicroseconds)
-        }
+        guard run.router.yieldIfDue() else { return ScriptRunner.undoneText }
         return slow?.isKilled == true ? ScriptRunner.killedText : nil
     }
 }

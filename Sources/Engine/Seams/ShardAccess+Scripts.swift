@@ -9,6 +9,9 @@ extension ShardAccess {
     private static let stayingRunCount = 16
 
     package var unixMicroseconds: Int64 { executor.host.unixMicroseconds }
+    /// Unlike `now`, it also runs within a turn of the worker.
+    package var monotonicMicroseconds: Int64 { executor.host.monotonicNanoseconds / 1000 }
+    package var workerCount: Int { executor.core.workerCount }
     package var scriptByteLimit: Int { executor.settings.scriptByteLimit }
 
     /// Whether the scripts of a request are undone when they meet a key that they cannot have.
@@ -28,6 +31,11 @@ extension ShardAccess {
         let count = hasStayed ? max(0, program.crossShardRunCount.load(ordering: .relaxed) - 1) : Self.stayingRunCount
         program.crossShardRunCount.store(count, ordering: .relaxed)
         executor.core.scripts.hasCrossedShards.store(true, ordering: .relaxed)
+    }
+
+    /// Lets the next run of a script begin on the shard of its keys.
+    package func forgetCrossing(of command: Command, _ arguments: Arguments) {
+        executor.script(of: command, arguments)?.program.crossShardRunCount.store(0, ordering: .relaxed)
     }
 
     /// Returns the source of the stored script or the library that a call names.

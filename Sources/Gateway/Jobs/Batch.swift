@@ -99,6 +99,7 @@ final class Batch: GatewayJob {
     }
 
     var isPreparing: Bool { crossShardJob?.isPreparing == true }
+    var isWorking: Bool { crossShardJob?.isWorking == true }
 
     func end(_ client: Forwarder) {
         for lane in lanes {

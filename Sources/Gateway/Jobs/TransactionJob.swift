@@ -130,6 +130,7 @@ final class TransactionJob: GatewayJob {
     }
 
     var isPreparing: Bool { successor?.isPreparing == true }
+    var isWorking: Bool { successor?.isWorking == true }
 
     func end(_ client: Forwarder) { (successor ?? batch).end(client) }
 }

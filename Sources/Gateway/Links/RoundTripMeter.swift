@@ -9,6 +9,8 @@ struct RoundTripMeter {
     private var shortestNanoseconds = Int64.max
     private var averageNanoseconds: Int64 = 0
 
+    /// It is 0 before the first pong.
+    var shortestMicroseconds: Int64 { shortestNanoseconds == .max ? 0 : shortestNanoseconds / 1000 }
     var isFast: Bool { shortestNanoseconds < Self.fastNanoseconds }
     /// Whether a ping waits longer for busy workers than for the network.
     var isQueueing: Bool { averageNanoseconds / 2 > shortestNanoseconds }

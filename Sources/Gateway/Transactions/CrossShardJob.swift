@@ -15,6 +15,8 @@ final class CrossShardJob: GatewayJob {
     /// The number of queued commands; nil for a single command.
     private let queuedCount: Int?
     private var indexRemoval: IndexRemoval?
+    /// Whether it has ended without a reply, after `allowReturnToShard`.
+    private(set) var fitsOneShard = false
     private let table: TransactionTable
 
     /// - Parameter hasOwnStreams: whether another job uses the client's streams meanwhile.
@@ -88,6 +90,7 @@ final class CrossShardJob: GatewayJob {
         let prefix = queuedCount == nil ? "" : "\(ExecutionPlan.abortText): "
         switch outcome {
         case nil, .done: return false
+        case .fitsOneShard: fitsOneShard = true
         case .brokenWatch: reply.nullArray()
         case .refused(let error): reply.error(prefix + error)
         case .unsupported(let error): reply.error(prefix + gateway.text(of: .unsupported(error)))
@@ -102,6 +105,10 @@ final class CrossShardJob: GatewayJob {
     }
 
     var isPreparing: Bool { coordinator.isPreparing }
+    var isWorking: Bool { coordinator.isWorking }
+
+    /// See `TransactionRequest.allowReturnToShard`.
+    func allowReturnToShard() { coordinator.allowReturnToShard() }
 
     func end(_ client: Forwarder) {
         coordinator.cancel()

@@ -54,6 +54,8 @@ final class StreamTransport: TransactionTransport {
 
     func takesOptions(_ node: NodeID) -> Bool { stream(to: node)?.link.version ?? .first >= .second }
 
+    func roundTripMicroseconds(to node: NodeID) -> Int64 { stream(to: node)?.link.roundTrip.shortestMicroseconds ?? 0 }
+
     func send(_ step: Step, to node: NodeID) {
         guard let stream = stream(to: node), stream.isOpen else { return }
         if step.isAnswered {

@@ -8,6 +8,8 @@ public enum RequestForm: CaseIterable, Sendable {
     case undeclaredScript
     /// A MULTI whose first command stands alone, and whose others are a script.
     case scriptInMulti
+    /// A script with many calls, which drops the results of its writes and catches an error.
+    case longScript
 
     /// Whether it works beside a member of Apus 1.1.
     var declaresKeys: Bool { self != .undeclaredScript }
@@ -18,13 +20,14 @@ public enum RequestForm: CaseIterable, Sendable {
         case .multi: ["MULTI"] + commands.map(\.line) + ["EXEC"]
         case .script: [Self.script(commands, declaring: commands.flatMap(\.keys))]
         case .undeclaredScript: [Self.script(commands, declaring: commands[0].keys)]
+        case .longScript: [Self.script(commands, declaring: commands.flatMap(\.keys), isLong: true)]
         case .scriptInMulti where commands[0].name == "LRANGE": Self.script.lines(for: commands)
         case .scriptInMulti:
             ["MULTI", commands[0].line] + Self.script.lines(for: Array(commands.dropFirst())) + ["EXEC"]
         }
     }
 
-    private static func script(_ commands: [ListCommand], declaring keys: [String]) -> String {
+    private static func script(_ commands: [ListCommand], declaring keys: [String], isLong: Bool = false) -> String {
         // The arguments are no part of the source, so that the same sources return.
         var count = 0
         let calls = commands.map { command in
@@ -35,7 +38,15 @@ public enum RequestForm: CaseIterable, Sendable {
             return "redis.call('\(command.name)', \(places.joined(separator: ", ")))"
         }
         let words = ["\(keys.count)"] + keys + commands.flatMap { $0.keys + $0.rest }
-        return "EVAL \"return {\(calls.joined(separator: ", "))}\" " + words.joined(separator: " ")
+        var source = "return {\(calls.joined(separator: ", "))}"
+        if isLong, commands[0].name != "LRANGE" {
+            // The first key is a list by then, so the second call in `pcall` must not run.
+            source = """
+                for i = 1, 40 do redis.call('LLEN', KEYS[1 + i % #KEYS]) end \(calls.joined(separator: " ")) \
+                pcall(function() redis.call('INCR', KEYS[1]) redis.call('DEL', KEYS[#KEYS]) end) return {}
+                """
+        }
+        return "EVAL \"\(source)\" " + words.joined(separator: " ")
     }
 }
 

@@ -35,6 +35,7 @@ final class SimulatedTransactions {
     }
 
     private static let clientCount = 3
+    private static let burstCount = 12
     private static let timeouts = ["-", "-EXECABORT Transaction discarded because of: "].map {
         $0 + "CLUSTERDOWN The command has not run"
     }
@@ -75,6 +76,9 @@ final class SimulatedTransactions {
             if kind == .withoutLocks { for number in awake { cluster[number].transactions.skipLocks(true) } }
             let mayPipeline = pipeliner == nil && kind != .withoutLocks && Bool.random(using: &cluster.random)
             if mayPipeline { beginPipeline(on: entry, in: cluster) } else { begin(on: entry, in: cluster) }
+            if Int.random(in: 0..<100, using: &cluster.random) == 0 {
+                for _ in 0..<Self.burstCount { begin(on: entry, in: cluster) }
+            }
         }
         guard !isIdle(cluster) else { return }
         for _ in 0..<Int.random(in: 1...4, using: &cluster.random) { gateways.turn(awake) }

@@ -13,6 +13,8 @@ public protocol TransactionTransport: AnyObject {
     func obstacle(to node: NodeID) -> LinkFailure?
     /// Whether a node without an obstacle has announced that it reads `Step.Decide.Options`.
     func takesOptions(_ node: NodeID) -> Bool
+    /// The time of the network alone to a node without an obstacle; 0 if it is not known.
+    func roundTripMicroseconds(to node: NodeID) -> Int64
     /// The node must owe no answer, unless the step has none. A node that was disconnected gets no such step.
     func send(_ step: Step, to node: NodeID)
     /// Returns the result of the last step that has an answer; nil if it is still on its way.

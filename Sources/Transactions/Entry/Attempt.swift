@@ -9,11 +9,20 @@ protocol Attempt: AnyObject {
     var isPreparing: Bool { get }
     /// The time for which it has worked with locks. A conflict loses that time.
     var workMilliseconds: Int64 { get }
+    /// The time for which it has waited in the `ScriptQueue`.
+    var queuedMilliseconds: Int64 { get }
+    /// Whether it is a script that makes progress, and so completes even if its client leaves.
+    var isWorking: Bool { get }
 
     /// Goes on as far as possible. Returns nil if it must be called again, after an answer or at the transport's time.
     func advance(_ output: ReplyBuffer) throws(AttemptFailure) -> TransactionOutcome?
     /// Ends it early, because the client has left.
     func cancel()
+}
+
+extension Attempt {
+    var queuedMilliseconds: Int64 { 0 }
+    var isWorking: Bool { false }
 }
 
 /// Ends an attempt. Unless the outcome of `final` says otherwise, nothing has changed.
@@ -24,6 +33,12 @@ enum AttemptFailure: Error {
     case unavailable(reason: String)
     /// This participant has too much to copy, so it may be a better home.
     case tooLarge(NodeID)
+    /// These calls of a script have failed after it had gone on without their replies.
+    case failedCalls([Int])
+    /// A shard has needed this long for a call of a script, and has answered by now.
+    case stalled(milliseconds: Int64)
+    /// The `ScriptQueue` has given the script's CPU or memory to older ones.
+    case lostTurn
     case final(TransactionOutcome)
 
     static var unexpectedAnswer: Self { .unavailable(reason: "a node has given an unexpected answer") }

@@ -19,6 +19,14 @@ struct RetryHints {
     var conflictCount = 0
     /// The attempts that have lost their own locks, or whose observed keys have changed.
     var lapseCount = 0
+    /// The attempts that a shard has refused for a while, or that could not reach one.
+    var pauseCount = 0
+    /// The attempts of a script that have waited too long for a call.
+    var stallCount = 0
+    /// A call that takes longer has met an obstacle, unless the script has worked for as long before.
+    var toleratedWaitMilliseconds: Int64 = 200
+    var queuedMilliseconds: Int64 = 0
+    var awaitedCalls = AwaitedCalls()
     /// The work that conflicts have cost.
     var lostMilliseconds: Int64 = 0
     /// How long a shard counts on the entry node's next step.
@@ -45,7 +53,6 @@ struct RetryPolicy {
     private let start: Int64
     /// The outcome if the time ends before the next answer.
     private var lastFailure: TransactionOutcome?
-    private var pauseCount = 0
 
     init(_ context: CoordinatorContext, at now: Int64) {
         self.context = context
@@ -53,15 +60,24 @@ struct RetryPolicy {
     }
 
     /// The end of the client's patience, in steady milliseconds.
-    var deadline: Int64 { start + context.patienceMilliseconds }
+    var deadline: Int64 { start + hints.queuedMilliseconds + context.patienceMilliseconds }
 
     /// Lets one attempt run as a read if a shard refuses writes.
     mutating func allowReadTrial() { hints.readTrial = .possible }
 
-    /// - Parameter workMilliseconds: see `Attempt.workMilliseconds`.
-    mutating func next(after failure: AttemptFailure, workMilliseconds: Int64 = 0, under map: SlotMap, at now: Int64)
-        -> NextStep
-    {
+    /// Postpones the deadline by the time that an attempt has spent in the `ScriptQueue`.
+    mutating func noteQueued(milliseconds: Int64) { hints.queuedMilliseconds += milliseconds }
+
+    /// - Parameters:
+    ///   - workMilliseconds: see `Attempt.workMilliseconds`.
+    ///   - lockingMilliseconds: the time that the attempt has needed for its locks.
+    mutating func next(
+        after failure: AttemptFailure,
+        workMilliseconds: Int64 = 0,
+        lockingMilliseconds: Int64 = 0,
+        under map: SlotMap,
+        at now: Int64
+    ) -> NextStep {
         switch failure {
         case .final(let outcome):
             return if case .timeout = outcome { .end(lastFailure ?? outcome) } else { .end(outcome) }
@@ -69,9 +85,18 @@ struct RetryPolicy {
         case .tooLarge(let node):
             guard !hints.homes.contains(node) else { return .end(context.copyLimitOutcome) }
             hints.homes.append(node)
+        case .failedCalls(let numbers): hints.awaitedCalls.add(failed: numbers)
+        case .lostTurn: break
+        case .stalled(let milliseconds):
+            // A pause seldom returns. A call that is slow by itself does.
+            hints.stallCount += 1
+            if hints.stallCount > 1 { hints.toleratedWaitMilliseconds = 2 * milliseconds }
+            if milliseconds >= hints.stepTimeoutMilliseconds { extendStepTimeout(to: hints.toleratedWaitMilliseconds) }
         case .answer(let answer, _) where changeTrial(after: answer): break
         case .answer(let answer, let node):
             if case .conflict = answer { hints.lostMilliseconds += workMilliseconds }
+            // The first locks must outlast the wait for the last ones, which a long script may have again.
+            if case .unknown = answer { extendStepTimeout(to: 2 * lockingMilliseconds) }
             if let step = learn(from: answer, of: node, under: map, at: now) {
                 if case .retry = step { context.retryCount += 1 }
                 return step
@@ -89,13 +114,7 @@ struct RetryPolicy {
         case .conflict: hints.conflictCount += 1
         case .term(let term): context.terms[node] = term
         // A shard has given up, perhaps because the steps are slow, or an observed key has changed.
-        case .unknown:
-            hints.lapseCount += 1
-            hints.stepTimeoutMilliseconds = min(
-                2 * hints.stepTimeoutMilliseconds,
-                1 << 20,
-                2 * Int(context.patienceMilliseconds)
-            )
+        case .unknown: hints.lapseCount += 1
         case .departed(let keys, let target):
             guard map.index(of: target) != nil else {
                 return pause(after: .timeout(reason: "its slot is moving"), at: now)
@@ -113,6 +132,12 @@ struct RetryPolicy {
         return nil
     }
 
+    /// At least doubles it.
+    private mutating func extendStepTimeout(to milliseconds: Int64) {
+        let wanted = max(2 * hints.stepTimeoutMilliseconds, Int(milliseconds))
+        hints.stepTimeoutMilliseconds = min(wanted, 1 << 20, 2 * Int(context.patienceMilliseconds))
+    }
+
     /// Returns whether the answer begins or ends the attempt as a read.
     private mutating func changeTrial(after answer: StepAnswer) -> Bool {
         switch (hints.readTrial, answer) {
@@ -126,11 +151,11 @@ struct RetryPolicy {
     }
 
     private mutating func pause(after failure: TransactionOutcome, at now: Int64) -> NextStep {
-        guard now - start < context.timeoutMilliseconds else { return .end(failure) }
+        guard now - start - hints.queuedMilliseconds < context.timeoutMilliseconds else { return .end(failure) }
         // The move may end meanwhile, or its target may fail.
         hints.departures = [:]
         lastFailure = deadline - now < Self.recentMilliseconds ? failure : nil
-        defer { pauseCount += 1 }
-        return .retry(at: now + min(Self.longestPauseMilliseconds, 1 << min(pauseCount, 6)))
+        defer { hints.pauseCount += 1 }
+        return .retry(at: now + min(Self.longestPauseMilliseconds, 1 << min(hints.pauseCount, 6)))
     }
 }

@@ -7,7 +7,7 @@ package import ApusProtocol
 
 /// Has no I/O and no clock of its own. `cancel` must be called before it is released. Thread: the worker's.
 package final class TransactionCoordinator {
-    private let request: TransactionRequest
+    private var request: TransactionRequest
     private let session: Session
     private let shard: ShardAccess
     private let context: CoordinatorContext
@@ -17,7 +17,8 @@ package final class TransactionCoordinator {
     private var lastKind: TransactionKind?
     /// When the next attempt may begin, in steady milliseconds.
     private var nextTime = Int64.min
-    private lazy var script = ScriptState(request, for: session, shard, context)
+    private var attemptStart: Int64 = 0
+    private lazy var script = ScriptState(request, for: session, shard, context, transport)
 
     package init(
         _ request: TransactionRequest,
@@ -37,6 +38,12 @@ package final class TransactionCoordinator {
     /// Whether no home has been asked to decide the present attempt.
     package var isPreparing: Bool { attempt?.isPreparing ?? true }
 
+    /// See `Attempt.isWorking`.
+    package var isWorking: Bool { attempt?.isWorking ?? false }
+
+    /// Must precede the first attempt.
+    package func allowReturnToShard() { request.allowReturnToShard() }
+
     /// Goes on as far as possible. Returns nil if it must be called again, after an answer or at the transport's time.
     package func advance(_ output: ReplyBuffer) -> TransactionOutcome? {
         while attempt != nil || transport.now >= nextTime {
@@ -46,10 +53,12 @@ package final class TransactionCoordinator {
                 attempt = nil
                 return outcome
             } catch {
-                let work = attempt.take()?.workMilliseconds ?? 0
+                let (work, queued) = attempt.take().map { ($0.workMilliseconds, $0.queuedMilliseconds) } ?? (0, 0)
+                policy.noteQueued(milliseconds: queued)
                 switch policy.next(
                     after: error,
                     workMilliseconds: work,
+                    lockingMilliseconds: transport.now - attemptStart - work - queued,
                     under: transport.topology.map,
                     at: transport.now
                 ) {
@@ -67,6 +76,7 @@ package final class TransactionCoordinator {
 
     /// The kind is chosen for each attempt, because a member may join or be upgraded meanwhile.
     private func makeAttempt() throws(AttemptFailure) -> any Attempt {
+        attemptStart = transport.now
         let kind = TransactionKind(of: request, under: transport.topology.map)
         let isNewKind = exchange(&lastKind, with: kind) != kind
         guard kind != .interactive else { return try ScriptAttempt(script, policy, transport) }

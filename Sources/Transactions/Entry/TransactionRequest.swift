@@ -2,6 +2,7 @@
 
 public import ApusCluster
 public import ApusCommands
+internal import ApusEngine
 public import ApusProtocol
 
 /// The commands of a MULTI, or a single one. Each has a valid number of arguments.
@@ -14,6 +15,8 @@ public struct TransactionRequest {
     let writes: Bool
     /// The flags of all commands together.
     let flags: CommandFlags
+    /// Whether the outcome may be `fitsOneShard`.
+    private(set) var mayReturnToShard = false
 
     public init(
         _ commands: [(command: Command, words: OwnedArguments)],
@@ -28,12 +31,21 @@ public struct TransactionRequest {
         writes = commands.contains { $0.command.mayChangeAnything }
         flags = commands.reduce([]) { $0.union($1.command.flags) }
     }
+
+    /// Notes that no shard has tried the request, so that its scripts may not need this path.
+    package mutating func allowReturnToShard() {
+        mayReturnToShard =
+            flags.contains(.runsScript)
+            && commands.allSatisfy { $0.command.canBeUndone && !$0.command.usesWholeKeyspace($0.words.arguments) }
+    }
 }
 
 public enum TransactionOutcome: Sendable {
     /// The reply of each command was written. A script that empties database 0 must also remove the indexes.
     case done(database: Int, writtenNodes: [NodeID], hasEmptiedIndexes: Bool = false)
-    // In the next five cases, nothing has changed.
+    // In the next six cases, nothing has changed.
+    /// A script has worked long on the shard of its keys, which should run it instead.
+    case fitsOneShard
     case brokenWatch
     /// The error of a node.
     case refused(String)
@@ -67,6 +79,9 @@ public final class CoordinatorContext {
 
     /// Called about ten times per second.
     public func tick() { scripts.tick() }
+
+    /// The memory of the Lua states for scripts across shards. It has a budget of its own, and evicts no key.
+    package var luaByteCounts: (running: Int, idle: Int) { (scripts.queue.byteCount, scripts.idleByteCount) }
 
     /// Steps and conflicts may take a second, even if the timeout for a primary is shorter.
     var patienceMilliseconds: Int64 { max(timeoutMilliseconds, 1000) }

@@ -50,6 +50,9 @@ struct TentativeCall: Sendable {
         /// The lookups have their values, and are for SORT. Otherwise the node reads them.
         static let sorts = Options(rawValue: 1 << 6)
         static let mayAskShards = Options(rawValue: 1 << 7)
+        /// The node may run only the first commands, and sends a null for each reply but errors and the last one. It
+        /// needs `ClusterFeature.batchedCalls`.
+        static let isBatch = Options(rawValue: 1 << 8)
     }
 
     var subtransaction = Subtransaction()

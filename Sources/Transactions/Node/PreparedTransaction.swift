@@ -12,6 +12,8 @@ public struct PreparedTransaction: Sendable {
     var start: Int64
     /// When `Recovery` takes over.
     var dueTime: Int64
+    /// Until this time, the last step of a script shows that it makes progress, however old it is.
+    var aliveUntil = Int64.min
     /// Whether it is among the `StuckLocks`.
     var isStuck = false
     /// The nodes that may have its decision. Empty until the next tick.
@@ -35,6 +37,10 @@ public struct PreparedTransaction: Sendable {
         self.heldUnder = heldUnder
         start = now
         dueTime = now + Int64(timeoutMilliseconds)
+    }
+
+    func looksStuck(at now: Int64) -> Bool {
+        now - start >= StuckLocks.ageMilliseconds && now >= aliveUntil || busyText != nil
     }
 
     var blocker: Blocker { Blocker(homeSlot: heldUnder == nil ? intent.homeSlot : nil, busyText: busyText) }

@@ -29,7 +29,7 @@ struct Blocker: Equatable {
 }
 
 struct StuckLocks {
-    /// A transaction is stuck from this age on.
+    /// A transaction is stuck from this age on, unless it is a script that makes progress.
     static let ageMilliseconds: Int64 = 500
 
     private var groups: [(blocker: Blocker, locks: LockCounts)] = []

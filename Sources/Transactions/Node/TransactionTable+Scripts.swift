@@ -14,13 +14,15 @@ extension TransactionTable {
 
     /// Adds locks to a volatile transaction, which does not wait for them. Returns nil if it has lost its locks, or has got
     /// them under another slot map.
-    func extend(_ id: TransactionID, by added: LockSet, under map: SlotMap, until dueTime: Int64) -> LockResult? {
-        state.withLock { state in
+    func extend(_ id: TransactionID, by added: LockSet, under map: SlotMap, until dueTime: Int64, at now: Int64)
+        -> LockResult?
+    {
+        change { state in
             guard let index = state.prepared.index(forKey: id), state.prepared.values[index].allows(added, under: map)
             else {
                 return nil
             }
-            state.prepared.values[index].dueTime = dueTime
+            state.noteStep(at: index, until: dueTime, now: now)
             guard !added.isEmpty else { return .admitted }
             guard !state.barriers.closes(added) else { return .closed }
             guard state.skipsLocks || state.lockQueue.mayExtend(state.prepared.values[index].locks, by: added) else {
@@ -54,12 +56,19 @@ extension TransactionTable {
         state.withLock { if $0.prepared[id]?.locks.isEverything == true { context.pinnedKeys.delayExpiry(from: time) } }
     }
 
+    /// Whether a script has had its time, although no tick has freed its keys yet.
+    func isOverdue(_ id: TransactionID, at now: Int64) -> Bool {
+        state.withLock { $0.prepared[id]?.dueTime ?? now < now }
+    }
+
     func note(byteCount: Int, of id: TransactionID) { state.withLock { $0.prepared[id]?.byteCount = byteCount } }
 
     func renew(_ id: TransactionID, until dueTime: Int64, busyText: String?, at now: Int64) {
         change { state in
-            guard state.prepared[id]?.heldUnder != nil else { return }
-            state.prepared[id]?.dueTime = dueTime
+            guard let index = state.prepared.index(forKey: id), state.prepared.values[index].heldUnder != nil else {
+                return
+            }
+            state.noteStep(at: index, until: dueTime, now: now)
             guard state.prepared[id]?.busyText != busyText else { return }
             state.changeBlocker(of: id) { $0.busyText = busyText }
             state.findStuckTransactions(at: now)
@@ -92,6 +101,19 @@ extension TransactionTable {
 }
 
 extension TransactionTable.State {
+    /// Others may queue behind a script that makes progress. So they get its keys before its client's next script does.
+    fileprivate mutating func noteStep(
+        at index: [TransactionID: PreparedTransaction].Index,
+        until dueTime: Int64,
+        now: Int64
+    ) {
+        prepared.values[index].dueTime = dueTime
+        prepared.values[index].aliveUntil = now + min((dueTime - now) / 2, 5 * StuckLocks.ageMilliseconds)
+        guard prepared.values[index].isStuck, !prepared.values[index].looksStuck(at: now) else { return }
+        stuck.remove(prepared.values[index])
+        prepared.values[index].isStuck = false
+    }
+
     fileprivate mutating func changeBlocker(of id: TransactionID, _ body: (inout PreparedTransaction) -> Void) {
         guard var transaction = prepared[id] else { return }
         if transaction.isStuck { stuck.remove(transaction) }

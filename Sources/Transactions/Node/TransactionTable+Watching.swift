@@ -82,7 +82,9 @@ extension TransactionTable {
                 waitingCount: state.lockQueue.waitingCount + state.stuck.waitingCount,
                 recoveredCount: state.recoveredCount,
                 oldestMilliseconds: max(0, now - (starts.min() ?? now)),
-                hasStuckKeys: state.prepared.values.contains { now - $0.start >= Self.findingMilliseconds }
+                hasStuckKeys: state.prepared.values.contains {
+                    now - $0.start >= Self.findingMilliseconds && $0.looksStuck(at: now)
+                }
             )
         }
     }

@@ -30,9 +30,7 @@ public final class TransactionTable: Sendable {
 
         mutating func findStuckTransactions(at now: Int64) {
             stuck.callWaiters(dueAt: now)
-            let found = prepared.values.filter {
-                !$0.isStuck && (now - $0.start >= StuckLocks.ageMilliseconds || $0.busyText != nil)
-            }
+            let found = prepared.values.filter { !$0.isStuck && $0.looksStuck(at: now) }
             guard !found.isEmpty else { return }
             for transaction in found.sorted(by: { $0.intent.id < $1.intent.id }) {
                 prepared[transaction.intent.id]?.isStuck = true

@@ -80,7 +80,8 @@ package struct RunAttempt {
             context.terms[home] = term
             return Outcome()
         case .answer(_, let node), .tooLarge(let node): return Outcome(failedNodes: [node])
-        case .unavailable, .final: return Outcome(failedNodes: commit.proposal.silentNodes)
+        case .unavailable, .final, .failedCalls, .stalled, .lostTurn:
+            return Outcome(failedNodes: commit.proposal.silentNodes)
         }
     }
 }

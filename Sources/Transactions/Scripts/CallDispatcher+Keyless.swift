@@ -13,9 +13,7 @@ extension CallDispatcher {
         {
             output.ok()
         } else if command.traits.contains(.publishes) {
-            let node = if let publisher { publisher } else { try anyShard() }
-            publisher = node
-            try perform(TentativeCall(call), on: node, slot: nil, output)
+            try perform(TentativeCall(call), on: publisher(), slot: nil, output)
         } else if command.routing == .cursor {
             try scan(call, output)
         } else if command.needsAllShards, command.flags.contains(.readonly) || command.traits.contains(.empties) {
@@ -36,7 +34,7 @@ extension CallDispatcher {
         var step = TentativeCall(call)
         if mayAskShards { step.options.insert(.mayAskShards) }
         let node = if let own { own } else { try anyShard() }
-        try write(channel.ask(.run(step), of: node, renewsLocks: true), to: output)
+        try write(channel.ask(.run(step), of: node, as: .command), to: output)
     }
 
     private func lockCluster() throws(AttemptFailure) {

@@ -13,8 +13,7 @@ final class CallDispatcher {
     /// Whether a call could not have run in a script on one shard, whatever its keys.
     var hasUsedKeyspace = false
     var hasLockedCluster = false
-    /// The node that publishes all messages, so that they keep their order.
-    var publisher: NodeID?
+    private var publishingNode: NodeID?
     private let copyByteLimit: Int
 
     init(_ channel: StepChannel, _ plan: LockPlan, databaseCount: Int, copyByteLimit: Int) {
@@ -37,6 +36,20 @@ final class CallDispatcher {
         }
     }
 
+    /// Returns the keys of a call, and remembers them for the next attempt.
+    func learnKeys(of statement: Statement) -> [KeyName] {
+        let keys = statement.keys(of: databaseCount)
+        keys.forEach(plan.learn)
+        return keys
+    }
+
+    /// Returns the node that publishes all messages, so that they keep their order.
+    func publisher(preferring node: NodeID? = nil) throws(AttemptFailure) -> NodeID {
+        let chosen = if let known = publishingNode ?? node { known } else { try anyShard() }
+        publishingNode = chosen
+        return chosen
+    }
+
     /// Returns the result of the shard that has run the command.
     ///
     /// - Parameter template: has the options for all shards.
@@ -45,11 +58,7 @@ final class CallDispatcher {
         -> CallResult?
     {
         let (command, arguments) = (call.statement.command, call.statement.words.arguments)
-        var keys: [KeyName] = []
-        command.forEachKey(in: arguments, selected: call.statement.database, databaseCount: databaseCount) {
-            keys.append(KeyName(arguments[$0].array, in: $1))
-        }
-        keys.forEach(plan.learn)
+        let keys = learnKeys(of: call.statement)
         var areLocated = false
         while true {
             var (whole, node, spans) = (template, NodeID?.none, false)
@@ -57,6 +66,7 @@ final class CallDispatcher {
                 let place = try plan.place(of: key, channel)
                 spans = spans || node ?? place.node != place.node
                 node = place.node
+                plan.note(call.statement, in: key.slot, on: place.node)
                 if place.isImport { whole.subtransaction.imports.append(key) }
             }
             if spans, command.routing == .firstReady, let layout = KeyLayout(command, arguments) {
@@ -106,7 +116,7 @@ final class CallDispatcher {
         guard case .answer(.departed(let keys, let target), _) = failure,
             keys.contains(where: { plan.departures[$0] == nil })
         else { throw failure }
-        for key in keys { plan.departures[key] = target }
+        plan.noteDeparture(of: keys, to: target)
     }
 
     // MARK: Keys of several shards
@@ -270,12 +280,14 @@ final class CallDispatcher {
 
 }
 
+extension ShardCommand {
+    init(_ statement: Statement) { self.init(index: 0, database: statement.database, words: statement.words) }
+}
+
 extension TentativeCall {
     init(_ call: ScriptCall) {
         self.init(readers: call.readers)
-        subtransaction.commands = [
-            ShardCommand(index: 0, database: call.statement.database, words: call.statement.words)
-        ]
+        subtransaction.commands = [ShardCommand(call.statement)]
         if call.isInScript { options.insert(.isInScript) }
         if call.version == 3 { options.insert(.usesRESP3) }
         if call.needsMemory { options.insert(.needsMemory) }

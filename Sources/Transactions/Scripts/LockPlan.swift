@@ -2,6 +2,7 @@
 //
 // A call never waits for a lock, because the calls come in any order. After a conflict, the next attempt waits for all known
 // keys in the order of their nodes, as other transactions do. If it keeps finding new keys, it waits for whole shards.
+// After a refusal, it first asks the shards whether they take its writes, so that the script does not run in vain.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -13,23 +14,41 @@ final class LockPlan {
     private static let wholeShardConflictCount = 8
 
     /// The keys that have left their MIGRATING slot, with its target.
-    var departures: [KeyName: NodeID] = [:]
-    private var locksKnownKeys = false
+    private(set) var departures: [KeyName: NodeID] = [:]
+    private var openSlots: Set<Int> = []
+    /// One write of the script for each node, with the slot of a key.
+    private var writes: [(node: NodeID, slot: Int, command: ShardCommand)] = []
+    private var hasMetConflict = false
+    private var hasMetObstacle = false
     private var needsWholeShards = false
     /// Whether a call has needed all keys of all shards.
     var coversCluster = false
     private(set) var keys: [KeyName] = []
 
     func learn(_ key: KeyName) {
+        guard !coversCluster else { return }
         keys.append(key)
         // A loop over a few keys must not fill the memory.
         if keys.count >= 1024, keys.count == keys.capacity { removeDuplicates() }
     }
 
+    func note(_ statement: Statement, in slot: Int, on node: NodeID) {
+        guard statement.command.flags.contains(.write), !writes.contains(where: { $0.node == node }) else { return }
+        writes.append((node, slot, ShardCommand(statement)))
+    }
+
+    func noteDeparture(of keys: [KeyName], to target: NodeID) {
+        for key in keys { departures[key] = target }
+        openSlots.formUnion(keys.map(\.slot))
+    }
+
+    func hasDepartures(in slot: Int) -> Bool { !openSlots.isEmpty && openSlots.contains(slot) }
+
     /// Prepares the next attempt. A long script has no time for many, so its lost time counts, too.
     func adopt(_ hints: RetryHints, patienceMilliseconds: Int64) {
         departures = hints.departures
-        locksKnownKeys = hints.conflictCount > 0
+        openSlots.formUnion(departures.keys.map(\.slot))
+        (hasMetConflict, hasMetObstacle) = (hints.conflictCount > 0, hints.pauseCount > 0)
         needsWholeShards =
             hints.conflictCount >= Self.wholeShardConflictCount
             || hints.conflictCount > 1 && hints.lostMilliseconds > patienceMilliseconds / 10
@@ -41,16 +60,30 @@ final class LockPlan {
         return (try channel.owner(of: key.slot), false)
     }
 
-    /// Locks the watched keys, and after a conflict also the declared and learnt ones.
+    /// Waits or throws while a shard would not take a write of the earlier attempts. It locks nothing.
+    func probeShards(_ channel: StepChannel) throws(AttemptFailure) {
+        for write in hasMetObstacle ? writes : [] {
+            let probe = TentativeCall(subtransaction: Subtransaction(checks: [write.command]))
+            do throws(AttemptFailure) {
+                _ = try channel.ask(.run(probe), of: channel.owner(of: write.slot), as: .obstacle)
+            } catch {
+                // A lasting refusal counts only if the script makes the call again.
+                guard case .answer(.refused, _) = error else { throw error }
+            }
+        }
+    }
+
+    /// Locks the watched keys, after a refusal also the learnt ones, and after a conflict also the declared ones.
     func takeLocks(for request: TransactionRequest, _ channel: StepChannel) throws(AttemptFailure) {
         guard let watches = channel.transport.watches else { throw .final(.brokenWatch) }
+        let locksKnownKeys = hasMetConflict || hasMetObstacle
         guard locksKnownKeys || !watches.isEmpty else { return }
         var calls: [NodeID: (slot: Int?, call: TentativeCall)] = [:]
         for (slot, node) in watches.sorted(by: { $0.key < $1.key }) {
             calls[node, default: (slot, TentativeCall())].call.subtransaction.isWatched = true
         }
         if locksKnownKeys {
-            keys += request.declaredKeys
+            if hasMetConflict { keys += request.declaredKeys }
             removeDuplicates()
             for key in keys {
                 let (node, isImport) = try place(of: key, channel)

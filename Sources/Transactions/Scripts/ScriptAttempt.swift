@@ -6,41 +6,28 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusScripting
 
-/// The state that all attempts of an interactive request share. Thread: the worker's.
-final class ScriptState {
-    let request: TransactionRequest
-    let session: Session
-    let shard: ShardAccess
-    let context: CoordinatorContext
-    let plan = LockPlan()
-    /// Whether a full server would refuse the whole request.
-    let needsMemory: Bool
-    /// The replies of commands that must not run again, by their indices.
-    fileprivate var lastingReplies: [Int: [UInt8]] = [:]
-
-    init(_ request: TransactionRequest, for session: Session, _ shard: ShardAccess, _ context: CoordinatorContext) {
-        self.request = request
-        self.session = session
-        self.shard = shard
-        self.context = context
-        needsMemory = request.commands.contains { shard.flags(of: $0.command, $0.words.arguments).contains(.denyoom) }
-    }
-}
-
 /// Thread: the worker's.
 final class ScriptAttempt: Attempt {
+    /// A script that has so many waits, or so much work, on the shard of its keys runs much faster on that shard.
+    private static let stayingWaitCount = 16
+    private static let stayingMicroseconds: Int64 = 5000
+
     /// Whether an earlier attempt has met a full shard.
     let isOutOfMemory: Bool
     private let state: ScriptState
-    private let fiber: Fiber
+    private let task: ScriptTask
     private let channel: StepChannel
     private let dispatcher: CallDispatcher
+    private let batcher: CallBatcher
+    /// The node of all declared keys; nil if they have several.
+    private let declaredNode: NodeID?
     private let output = ReplyBuffer(capacity: 256)
     /// The reply of each command so far; nil for one that runs after the commit.
     private var replies: [[UInt8]?] = []
     private var commit: TwoPhaseCommit<ScriptProposal>?
-    /// When it has got its first locks, in steady milliseconds.
-    private var start: Int64?
+    /// Whether it has worked long on `declaredNode` before it needed another node, if it did at all.
+    private var hasStayedLong = false
+    private var usesClock = false
     private var hasEmptiedIndexes = false
     /// Why the running script was ended.
     private var failure: AttemptFailure?
@@ -50,55 +37,45 @@ final class ScriptAttempt: Attempt {
     init(_ state: ScriptState, _ policy: RetryPolicy, _ transport: any TransactionTransport) throws(AttemptFailure) {
         let context = state.context
         guard let fiber = context.scripts.takeFiber() else {
-            throw .unavailable(reason: "too many scripts wait for other shards")
+            throw .unavailable(reason: "the system refuses the memory for its script")
         }
         self.state = state
-        self.fiber = fiber
+        task = ScriptTask(fiber, state, policy, transport)
         isOutOfMemory = policy.hints.isOutOfMemory
         state.plan.adopt(policy.hints, patienceMilliseconds: context.patienceMilliseconds)
-        channel = StepChannel(
-            context.nextID(),
-            transport,
-            on: fiber,
-            time: state.shard.unixMicroseconds,
-            deadline: policy.deadline,
-            timeoutMilliseconds: policy.hints.stepTimeoutMilliseconds
-        )
+        channel = StepChannel(context.nextID(), transport, task, time: state.shard.unixMicroseconds)
         dispatcher = CallDispatcher(
             channel,
             state.plan,
             databaseCount: state.request.databaseCount,
             copyByteLimit: context.copyByteLimit
         )
+        batcher = CallBatcher(dispatcher, awaiting: policy.hints.awaitedCalls)
+        let (topology, slots) = (transport.topology, state.request.declaredKeys.map(\.slot))
+        declaredNode = topology.areOnOneShard(slots) ? topology.owner(of: slots.first ?? topology.homeSlot) : nil
         output.version = state.session.version
         fiber.prepare { [unowned self] in result = Result(catching: runOrAbort) }
     }
 
     var isPreparing: Bool { commit?.isPreparing ?? true }
-    var workMilliseconds: Int64 { start.map { channel.transport.now - $0 } ?? 0 }
+    var isWorking: Bool { task.isWorking }
+    var workMilliseconds: Int64 { task.ageMilliseconds }
+    var queuedMilliseconds: Int64 { task.queuedMilliseconds }
+    private var hasStayed: Bool { declaredNode.map(batcher.usesOnly) == true }
 
     func advance(_ output: ReplyBuffer) throws(AttemptFailure) -> TransactionOutcome? {
-        guard fiber.resume() else { return nil }
-        state.context.scripts.giveBack(fiber)
+        guard task.resume() else { return nil }
         let outcome = try result?.get()
         if case .done = outcome { conclude(output) }
         return outcome
     }
 
-    func cancel() {
-        channel.isCancelled = true
-        let hasEnded = fiber.resume()
-        assert(hasEnded, "a cancelled attempt does not wait")
-        state.context.scripts.giveBack(fiber)
-    }
+    func cancel() { task.cancel() }
 
     /// Writes the replies, and lets the node learn of the scripts.
     private func conclude(_ output: ReplyBuffer) {
-        let (shard, topology, commands) = (state.shard, channel.topology, state.request.commands)
+        let (shard, commands) = (state.shard, state.request.commands)
         let microseconds = (shard.unixMicroseconds - channel.time) / Int64(max(commands.count, 1))
-        let slots = state.request.declaredKeys.map(\.slot)
-        let (couldStay, first) = (topology.areOnOneShard(slots), topology.owner(of: slots.first ?? topology.homeSlot))
-        let hasStayed = !dispatcher.hasUsedKeyspace && channel.shards.allSatisfy { $0.node == first }
         for case ((let command, let words), let reply?) in zip(commands, replies) {
             reply.withBytes(output.append)
             guard command.flags.contains(.runsScript) else { continue }
@@ -109,7 +86,9 @@ final class ScriptAttempt: Attempt {
                 microseconds: microseconds,
                 hasFailed: reply.withBytes(\.isError)
             )
-            if couldStay { shard.noteRun(of: command, words.arguments, hasStayed: hasStayed) }
+            if declaredNode != nil {
+                shard.noteRun(of: command, words.arguments, hasStayed: hasStayed || hasStayedLong)
+            }
         }
     }
 
@@ -117,6 +96,7 @@ final class ScriptAttempt: Attempt {
 
     private func runOrAbort() throws(AttemptFailure) -> TransactionOutcome {
         do { return try run() } catch {
+            task.endTurn()
             var failure = error
             if case .answer(.outOfMemory, _) = error, state.needsMemory {
                 failure = .final(.refused(CommandRefusal.outOfMemory.text))
@@ -125,14 +105,18 @@ final class ScriptAttempt: Attempt {
             guard commit == nil else { throw failure }
             if case .final = failure { channel.endBusyState() }
             Abort(channel.id).send(to: channel.shards.map(\.node), channel.transport)
-            throw failure
+            guard case .stalled(let milliseconds) = failure else { throw failure }
+            try channel.outlastStall()
+            throw .stalled(milliseconds: max(milliseconds, task.waitedMilliseconds))
         }
     }
 
     private func run() throws(AttemptFailure) -> TransactionOutcome {
+        try state.plan.probeShards(channel)
+        try task.waitForTurn()
         try state.plan.takeLocks(for: state.request, channel)
         channel.time = state.shard.unixMicroseconds
-        start = channel.transport.now
+        try task.begin()
         var (database, deferred) = (state.request.database, [(index: Int, call: ScriptCall)]())
         for (index, (command, words)) in state.request.commands.enumerated() {
             let call = ScriptCall(Statement(command, words, in: database), version: output.version)
@@ -143,8 +127,11 @@ final class ScriptAttempt: Attempt {
             }
             database = reply.withBytes(call.statement.database)
         }
+        try batcher.completeCalls()
+        try requireFreshTime()
+        task.endTurn()
         let writtenNodes = try commitEffects()
-        channel.deadline = channel.transport.now + state.context.patienceMilliseconds
+        task.deadline = channel.transport.now + state.context.patienceMilliseconds
         for (index, call) in deferred {
             output.clear()
             do throws(AttemptFailure) {
@@ -165,15 +152,33 @@ final class ScriptAttempt: Attempt {
     private func commitEffects() throws(AttemptFailure) -> [NodeID] {
         try channel.requireScriptSupport()
         let proposal = ScriptProposal(channel)
-        commit = TwoPhaseCommit(proposal, state.context, channel.transport, until: channel.deadline)
+        commit = TwoPhaseCommit(proposal, state.context, channel.transport, until: task.deadline)
+        try task.beginWait(.command)
         while true {
             if let commitment = try commit?.advance() { return proposal.writes ? commitment.nodes : [] }
-            fiber.suspend()
-            guard !channel.isCancelled else {
+            do { try task.suspendWithoutLimit() } catch {
                 commit?.cancel()
-                throw .final(.unknown(reason: "the client has left"))
+                throw error
             }
         }
+    }
+
+    /// A lock that a script sets after a wait must not have expired already.
+    private func requireFreshTime() throws(AttemptFailure) {
+        if usesClock, let milliseconds = task.longWaitMilliseconds { throw .stalled(milliseconds: milliseconds) }
+    }
+
+    /// Keeps the limits of this path from a script that needs only the shard of its keys.
+    private func noteProgress() throws(AttemptFailure) {
+        guard task.waitCount > Self.stayingWaitCount || task.workMicroseconds > Self.stayingMicroseconds, hasStayed
+        else {
+            return
+        }
+        hasStayedLong = true
+        task.deadline = max(task.deadline, channel.transport.now + state.context.patienceMilliseconds)
+        guard state.request.mayReturnToShard else { return }
+        for (command, words) in state.request.commands { state.shard.forgetCrossing(of: command, words.arguments) }
+        throw .final(.fitsOneShard)
     }
 
     // MARK: Commands
@@ -192,6 +197,7 @@ final class ScriptAttempt: Attempt {
             // A later script may need the library that this command loads.
             guard command.group == .scripting else { return nil }
             if let reply = state.lastingReplies[index] { return reply }
+            try batcher.completeCalls()
             try dispatcher.runOutside(call, mayAskShards: false, output)
             state.lastingReplies[index] = output.unsent.array
         }
@@ -204,7 +210,10 @@ final class ScriptAttempt: Attempt {
             !isOutOfMemory
             && (call.needsMemory || state.needsMemory && call.statement.command.flags.contains(.write))
         let (mark, traits) = (output.mark, call.statement.command.traits)
-        try dispatcher.perform(call, output)
+        usesClock = usesClock || traits.contains(.usesClock) || call.statement.command.group == .stream
+        try batcher.perform(call, output)
+        try requireFreshTime()
+        try noteProgress()
         if call.isInScript, traits.contains(.empties),
             traits.contains(.usesAllDatabases) || call.statement.database == 0, !output.bytes(since: mark).isError
         {
@@ -215,7 +224,11 @@ final class ScriptAttempt: Attempt {
     private func runScript(_ statement: Statement) throws(AttemptFailure) {
         let library = try fetchSourceIfMissing(for: statement)
         let interpreter = state.context.scripts.takeInterpreter(state.shard)
-        defer { state.context.scripts.giveBack(interpreter) }
+        task.interpreter = interpreter
+        defer {
+            task.interpreter = nil
+            state.context.scripts.giveBack(interpreter)
+        }
         let hasSurvived = interpreter.run(statement, library: library, for: state.session, through: self, to: output)
         if let failure { throw failure }
         guard !hasSurvived else { return }
@@ -230,7 +243,11 @@ final class ScriptAttempt: Attempt {
         else { return nil }
         let slot = command.allKeyPositions(in: arguments).first.map { hashSlot(of: arguments[$0]) }
         let owner = try channel.owner(of: slot ?? channel.topology.homeSlot)
-        let replies = try channel.ask(.source(ShardCommand(index: 0, database: 0, words: statement.words)), of: owner)
+        let replies = try channel.ask(
+            .source(ShardCommand(index: 0, database: 0, words: statement.words)),
+            of: owner,
+            as: .call
+        )
         guard !replies.isEmpty else { return nil }
         let source = replies.withBytes { $0.body.string.array }
         guard naming == .digest else { return source }
@@ -245,8 +262,21 @@ extension ScriptAttempt: ScriptCallRouter {
         return failure == nil
     }
 
-    func yield() -> Bool {
-        do throws(AttemptFailure) { try channel.yield() } catch { failure = error }
+    func completeCalls() -> Bool {
+        do throws(AttemptFailure) { try batcher.completeCalls() } catch { failure = error }
+        return failure == nil
+    }
+
+    func yieldIfDue() -> Bool {
+        guard failure == nil, task.isSliceOver else { return failure == nil }
+        do throws(AttemptFailure) {
+            try noteProgress()
+            try batcher.completeCallsIfDue()
+            channel.renewLocks()
+            try task.yield()
+        } catch {
+            failure = error
+        }
         return failure == nil
     }
 

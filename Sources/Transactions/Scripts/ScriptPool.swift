@@ -3,33 +3,39 @@
 internal import ApusEngine
 internal import ApusScripting
 
+/// A client has at most one fiber, which needs a few pages. Only a script with its turn in `queue` has an interpreter.
+///
 /// Thread: the worker's.
 struct ScriptPool {
-    /// Further attempts wait for a fiber, and hold no lock meanwhile.
-    private static let fiberLimit = 256
     private static let trimmingTickCount = 50
 
+    let queue = ScriptQueue()
+    /// The memory of the interpreters that no script uses.
+    private(set) var idleByteCount = 0
     private var fibers = IdleList<Fiber>()
     private var interpreters = IdleList<ScriptInterpreter>()
-    private var usedFiberCount = 0
     private var tickCount = 0
 
-    mutating func takeFiber() -> Fiber? {
-        guard usedFiberCount < Self.fiberLimit, let fiber = fibers.take() ?? Fiber() else { return nil }
-        usedFiberCount += 1
-        return fiber
-    }
+    /// Returns nil if the system refuses the memory.
+    mutating func takeFiber() -> Fiber? { fibers.take() ?? Fiber() }
 
-    mutating func giveBack(_ fiber: Fiber) {
-        usedFiberCount -= 1
-        fibers.add(fiber)
-    }
+    mutating func giveBack(_ fiber: Fiber) { fibers.add(fiber) }
 
     mutating func takeInterpreter(_ shard: ShardAccess) -> ScriptInterpreter {
-        interpreters.take() ?? ScriptInterpreter(shard)
+        let share = shard.memoryByteLimit > 0 ? shard.memoryByteLimit / 8 / shard.workerCount : .max
+        queue.byteLimit = min(max(share, 8 << 20), 64 << 20)
+        guard let interpreter = interpreters.take() else { return ScriptInterpreter(shard) }
+        idleByteCount -= interpreter.usedBytes
+        assert(idleByteCount >= 0)
+        return interpreter
     }
 
-    mutating func giveBack(_ interpreter: ScriptInterpreter) { interpreters.add(interpreter) }
+    mutating func giveBack(_ interpreter: ScriptInterpreter) {
+        // Lua keeps some megabytes of garbage.
+        while idleByteCount > queue.byteLimit / 2, let other = interpreters.take() { idleByteCount -= other.usedBytes }
+        interpreters.add(interpreter)
+        idleByteCount += interpreter.usedBytes
+    }
 
     /// Frees those that were not needed for some seconds. Called about ten times per second.
     mutating func tick() {
@@ -37,12 +43,13 @@ struct ScriptPool {
         guard tickCount.isMultiple(of: Self.trimmingTickCount) else { return }
         fibers.trim()
         interpreters.trim()
+        idleByteCount = interpreters.items.reduce(0) { $0 + $1.usedBytes }
     }
 }
 
 /// Gives out the item that was used last, and always keeps that one. So one client sees one set of a library's variables.
 private struct IdleList<Item> {
-    private var items: [Item] = []
+    private(set) var items: [Item] = []
     private var unusedCount = 0
 
     mutating func add(_ item: Item) { items.append(item) }

@@ -2,7 +2,6 @@
 
 internal import ApusCluster
 internal import ApusProtocol
-internal import ApusScripting
 
 /// Thread: the worker's, on the fiber.
 final class StepChannel {
@@ -19,33 +18,23 @@ final class StepChannel {
 
     typealias Reply = (answer: StepAnswer, replies: [UInt8])
 
+    private static let renewalMilliseconds: Int64 = 250
+
     let id: TransactionID
     let transport: any TransactionTransport
     /// The time of all calls, in Unix microseconds.
     var time: Int64
-    /// Waits fail from this steady time on.
-    var deadline: Int64
-    /// Makes all waits fail, because the client has left.
-    var isCancelled = false
+    let task: ScriptTask
     private(set) var shards: [Shard] = []
-    private let fiber: Fiber
-    private let timeoutMilliseconds: Int
+    /// The nodes whose answers are on their way.
+    private var awaitedNodes: ArraySlice<NodeID> = []
     private var busyText: String?
 
-    init(
-        _ id: TransactionID,
-        _ transport: any TransactionTransport,
-        on fiber: Fiber,
-        time: Int64,
-        deadline: Int64,
-        timeoutMilliseconds: Int
-    ) {
+    init(_ id: TransactionID, _ transport: any TransactionTransport, _ task: ScriptTask, time: Int64) {
         self.id = id
         self.transport = transport
-        self.fiber = fiber
+        self.task = task
         self.time = time
-        self.deadline = deadline
-        self.timeoutMilliseconds = timeoutMilliseconds
     }
 
     var topology: Topology { transport.topology }
@@ -69,7 +58,9 @@ final class StepChannel {
                 var call = call
                 if shards.count > 1 { call.options.insert(.isLimited) }
                 return (node, step(.call(call), for: node))
-            }
+            },
+            as: calls.contains { $0.call.options.contains(.waits) } ? .obstacle : .call,
+            callCount: calls.reduce(0) { $0 + $1.call.subtransaction.commands.count }
         )
         var (results, failure) = ([(CallResult, [UInt8])](), AttemptFailure?.none)
         for ((node, slot, _), reply) in zip(calls, replies) {
@@ -89,10 +80,10 @@ final class StepChannel {
     }
 
     /// Takes a step whose answer is `done`, and returns its replies.
-    func ask(_ action: TentativeStep.Action, of node: NodeID, renewsLocks: Bool = false) throws(AttemptFailure)
+    func ask(_ action: TentativeStep.Action, of node: NodeID, as wait: ScriptTask.Wait) throws(AttemptFailure)
         -> [UInt8]
     {
-        let reply = try exchange([(node, step(action, for: node))], renewsLocks: renewsLocks)[0]
+        let reply = try exchange([(node, step(action, for: node))], as: wait)[0]
         guard case .done = reply.answer else { throw .answer(reply.answer, from: node) }
         return reply.replies
     }
@@ -104,7 +95,7 @@ final class StepChannel {
                 id: id,
                 callCount: callCount,
                 time: time,
-                timeoutMilliseconds: timeoutMilliseconds,
+                timeoutMilliseconds: task.stepTimeoutMilliseconds,
                 action: action
             )
         )
@@ -113,20 +104,39 @@ final class StepChannel {
     // MARK: Waiting
 
     /// Sends steps to different nodes, and waits for all answers.
-    ///
-    /// - Parameter renewsLocks: false if the wait may be one for a pause or a lock, which must not spread.
-    private func exchange(_ steps: [(node: NodeID, step: Step)], renewsLocks: Bool = false) throws(AttemptFailure)
-        -> [Reply]
+    private func exchange(_ steps: [(node: NodeID, step: Step)], as wait: ScriptTask.Wait, callCount: Int = 0)
+        throws(AttemptFailure) -> [Reply]
     {
         try requireScriptSupport()
         for (node, _) in steps { try transport.requireLink(to: node) }
+        let roundTrip = steps.reduce(0) { max($0, transport.roundTripMicroseconds(to: $1.node)) }
+        try task.beginWait(wait, callCount: callCount, roundTripMicroseconds: roundTrip)
         for (node, step) in steps { transport.send(step, to: node) }
+        awaitedNodes = steps.map(\.node)[...]
+        // Any other wait may be one for a pause or a lock, which must not spread.
+        let replies = try receiveAll(renewsLocks: wait == .command)
+        task.endWait()
+        return replies
+    }
+
+    /// Waits for the overdue answers of an attempt that is aborted. They show that the next one has a chance.
+    func outlastStall() throws(AttemptFailure) {
+        task.outlastStall()
+        _ = try receiveAll(renewsLocks: false)
+    }
+
+    private func receiveAll(renewsLocks: Bool) throws(AttemptFailure) -> [Reply] {
         var (replies, loss) = ([Reply](), String?.none)
-        for (node, _) in steps {
-            switch try receive(from: node, renewsLocks: renewsLocks) {
+        while let node = awaitedNodes.first {
+            switch transport.receive(from: node) {
             case .answer(let answer, let bytes): replies.append((answer, bytes))
             case .lost(let reason): loss = reason
+            case nil:
+                if renewsLocks { renewLocks() }
+                try task.suspend()
+                continue
             }
+            awaitedNodes.removeFirst()
         }
         if let loss { throw .unavailable(reason: loss) }
         return replies
@@ -136,38 +146,6 @@ final class StepChannel {
         guard topology.map.supports(.scriptsAcrossShards) else {
             throw .unavailable(reason: "a member has an older version")
         }
-    }
-
-    private func receive(from node: NodeID, renewsLocks: Bool) throws(AttemptFailure) -> StepResult {
-        while true {
-            if let result = transport.receive(from: node) { return result }
-            if renewsLocks {
-                renewLocks()
-                transport.wake(at: transport.now + renewalMilliseconds)
-            }
-            try suspend()
-        }
-    }
-
-    /// Lets the worker do a turn, while the script computes.
-    func yield() throws(AttemptFailure) {
-        renewLocks()
-        transport.wake(at: transport.now)
-        try suspend()
-    }
-
-    /// Returns after the next event of the transport.
-    private func suspend() throws(AttemptFailure) {
-        if !isCancelled, transport.now < deadline {
-            transport.wake(at: deadline)
-            fiber.suspend()
-            if !isCancelled { return }
-        }
-        throw .final(
-            .timeout(
-                reason: "its script has not ended, or a shard is paused, or another transaction has reserved its keys"
-            )
-        )
     }
 
     // MARK: Locks
@@ -181,15 +159,14 @@ final class StepChannel {
     /// Aborts a slow script, and waits a moment for its shards, so that its client's next command gets no BUSY. No other
     /// step may follow.
     func endBusyState() {
-        guard busyText != nil, !isCancelled else { return }
-        deadline = transport.now + renewalMilliseconds
-        _ = try? exchange(shards.map { ($0.node, Abort(id).confirmedStep) })
+        guard busyText != nil, !task.isCancelled else { return }
+        task.deadline = transport.now + Self.renewalMilliseconds
+        let free = shards.filter { !awaitedNodes.contains($0.node) }
+        _ = try? exchange(free.map { ($0.node, Abort(id).confirmedStep) }, as: .obstacle)
     }
 
-    private var renewalMilliseconds: Int64 { Int64(timeoutMilliseconds / 4) }
-
-    private func renewLocks() {
-        let limit = transport.now - renewalMilliseconds
+    func renewLocks() {
+        let limit = transport.now - Self.renewalMilliseconds
         for index in shards.indices where shards[index].lastStepTime <= limit { renewLocks(of: index) }
     }
 

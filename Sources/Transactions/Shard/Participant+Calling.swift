@@ -7,6 +7,8 @@ internal import ApusKeyspace
 internal import ApusProtocol
 
 extension Participant {
+    private static let batchByteLimit = 4 << 20
+
     func take(_ step: TentativeStep) throws(StepError) -> StepAnswer {
         switch step.action {
         case .call(let call): return try perform(call, step)
@@ -49,7 +51,7 @@ extension Participant {
             openAttempt = OpenAttempt(step.id)
         }
         let open = try requireAttempt(of: step)
-        let work = try ShardWork(call, session, shard, sourceSlots: open.drafts.sourceSlots)
+        let work = try firstWork(of: call, sourceSlots: open.drafts.sourceSlots)
         let changes = try shard.find(call.changes, for: session)
         guard call.lookups.isEmpty || shard.mayReadAllKeys(session) else {
             return .refused("ERR BY and GET options of SORT denied due to insufficient ACL permissions.")
@@ -92,6 +94,23 @@ extension Participant {
         return .ran(result)
     }
 
+    /// Cuts a batch after the command with which it has read or thawed too much for one step.
+    private func firstWork(of call: TentativeCall, sourceSlots: Set<Int>) throws(StepError) -> ShardWork {
+        let work = try ShardWork(call, session, shard, sourceSlots: sourceSlots)
+        // `admit` tells why the partitions are not free.
+        guard call.options.contains(.isBatch), shard.lock(work.partitions, for: session) else { return work }
+        var byteCount = 0
+        let last = work.statements.dropLast().firstIndex {
+            let estimate = shard.estimate($0)
+            byteCount += (estimate.valueByteCount ?? 0) + estimate.repeatedGrowthByteCount
+            return byteCount > Self.batchByteLimit
+        }
+        guard let last else { return work }
+        var shorter = call
+        shorter.subtransaction.commands.removeSubrange((last + 1)...)
+        return try ShardWork(shorter, session, shard, sourceSlots: sourceSlots)
+    }
+
     private func hold(_ work: ShardWork, for open: OpenAttempt, _ step: TentativeStep, under map: SlotMap, waits: Bool)
         throws(StepError)
     {
@@ -121,7 +140,9 @@ extension Participant {
     /// Throws unless the attempt has kept its locks all the time, and gets the added ones.
     func extendLocks(by added: LockSet, _ step: TentativeStep, under map: SlotMap) throws(StepError) {
         let dueTime = shard.now + Int64(step.timeoutMilliseconds)
-        guard let result = table.extend(step.id, by: added, under: map, until: dueTime) else { throw .answer(.unknown) }
+        guard let result = table.extend(step.id, by: added, under: map, until: dueTime, at: shard.now) else {
+            throw .answer(.unknown)
+        }
         try require(result, waits: false)
     }
 
@@ -131,12 +152,9 @@ extension Participant {
     {
         var result = CallResult()
         let (subtransaction, hasCopies) = (call.subtransaction, call.options.contains(.hasCopies))
-        // A lock keeps its key alive, also if an earlier call has given it an expiry in the past.
-        if case let expired = work.keys.filter(shard.hasExpired), !expired.isEmpty {
-            let (removals, mark) = (
-                try shard.find(expired.map(ShardCommand.init(removing:)), for: session), shard.reply.mark
-            )
-            shard.run([], for: session) { _ in for removal in removals { shard.apply(removal, isQuiet: true) } }
+        if work.keys.contains(where: shard.hasExpired) {
+            let mark = shard.reply.mark
+            shard.run([], for: session) { _ in work.keys.forEach(removeIfExpired) }
             shard.reply.rewind(to: mark)
         }
         if !hasCopies, !subtransaction.transfers.isEmpty {
@@ -154,12 +172,35 @@ extension Participant {
         let foreignKeys = hasCopies ? ForeignKeys(subtransaction.transfers, of: id, shard) : nil
         defer { foreignKeys?.removeCopies() }
         try foreignKeys?.placeCopies()
+        var (mark, mayHaveExpired) = (shard.reply.mark, false)
         shard.run(work.statements, for: session) { next in
+            if let next, next > 0, call.options.contains(.isBatch) {
+                dropReply(since: mark)
+                mayHaveExpired = mayHaveExpired || work.statements[next - 1].command.traits.contains(.usesClock)
+                if mayHaveExpired {
+                    work.statements[next].keys(of: shard.partitions.databaseCount).forEach(removeIfExpired)
+                }
+            }
+            mark = shard.reply.mark
             guard next == nil else { return }
             for (item, change) in zip(call.changes, changes) { shard.apply(change, isQuiet: item.isQuiet) }
         }
         result.writeSets = foreignKeys?.writeSets ?? []
         return result
+    }
+
+    private func dropReply(since mark: Int) {
+        guard !shard.reply.hasOverflowed, !shard.reply.bytes(since: mark).isError else { return }
+        shard.reply.rewind(to: mark)
+        shard.reply.null()
+    }
+
+    /// A lock keeps its key alive, also if an earlier call has given it an expiry in the past.
+    private func removeIfExpired(_ key: KeyName) {
+        guard shard.hasExpired(key), case let words = ShardCommand(removing: key).words,
+            let removal = shard.command(recordedAs: words.arguments)
+        else { return }
+        shard.apply(Statement(removal, words, in: key.database), isQuiet: true)
     }
 
     /// Throws if a SCAN has finished this node's part of a slot that moves key by key.

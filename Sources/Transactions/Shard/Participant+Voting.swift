@@ -45,6 +45,8 @@ extension Participant {
         -> (map: SlotMap, changes: [Statement])
     {
         let map = try admit(ShardWork(locking: open.partitions), adding: writes ? .write : .readonly)
+        // The time of the script would be older than this wait.
+        if hasWaitedForPause || table.isOverdue(step.id, at: shard.now) { throw .answer(.unknown) }
         try extendLocks(by: LockSet(), step, under: map)
         let changes = try shard.find(open.effects.changes.map(\.command), for: session)
         if let reason = shard.postponement(ofAdmitted: changes, writes: writes) { throw .wait(reason) }

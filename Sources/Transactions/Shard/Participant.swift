@@ -18,6 +18,7 @@ package final class Participant {
     var openAttempt: OpenAttempt?
     /// When the present step first had to wait, in steady milliseconds.
     private var waitStart: Int64?
+    private var waitReason: Postponement?
 
     /// A step waits so long for something that usually ends at once, while other shards hold locks for it.
     private static let shortWaitMilliseconds: Int64 = 100
@@ -60,6 +61,7 @@ package final class Participant {
         case .failure(.wait(let reason)):
             assert(reply.mark == start, "a step that waits has run no command")
             waitStart = waitStart ?? shard.now
+            waitReason = reason
             return reason
         }
     }
@@ -79,6 +81,7 @@ package final class Participant {
     }
 
     var hasWaitedLong: Bool { shard.now - (waitStart ?? shard.now) >= Self.shortWaitMilliseconds }
+    var hasWaitedForPause: Bool { hasWaitedLong && waitReason == .pause }
 
     // MARK: The node
 

@@ -84,6 +84,16 @@ struct ShardWork {
     }
 }
 
+extension Statement {
+    func keys(of databaseCount: Int) -> [KeyName] {
+        var keys: [KeyName] = []
+        command.forEachKey(in: words.arguments, selected: database, databaseCount: databaseCount) {
+            keys.append(KeyName(words.arguments[$0].array, in: $1))
+        }
+        return keys
+    }
+}
+
 extension ShardAccess {
     /// Looks up commands that another node has sent.
     func find(_ items: [ShardCommand], for session: Session) throws(StepError) -> [Statement] {
