@@ -24,6 +24,7 @@ from durability import Durability
 from encryption import Encryption
 from gateway import gateway, gateway_links
 from gateway_scripts import gateway_scripts
+from long_scripts import long_scripts
 from growth import growth
 from idle_cluster import secret
 from job_rates import job_rates
@@ -82,6 +83,7 @@ PARTS = {
     "gateway-links": gateway_links,
     "transactions": transactions,
     "gateway-scripts": gateway_scripts,
+    "long-scripts": long_scripts,
     "jobs": job_rates,
     "pubsub": lambda *setting: Messages(*setting).pubsub(),
     "scripts": lambda *setting: Scripts(*setting).scripts(),

@@ -42,6 +42,7 @@ CPU_LOADS: dict[str, Load] = {
     "pipelines of 20, per MSET of five keys": Commands(Requests.mset_of_five, 20, request_count=40),
     "per MULTI with 20 INCRs": Commands(Requests.multi_of_twenty, request_count=500),
     "per script with 20 INCRs": Commands(Requests.script_of_twenty, request_count=300),
+    "the same as statements": Commands(Requests.statements_of_twenty, request_count=500),
     "a cache with 50 clients, per command": Commands(Requests.use_cache, 1, MOST_CLIENTS, 120),
     "`redis-cli --pipe`, per SET": BULK_LOAD,
     "rq, per job": Jobs(rq_round, 150),
@@ -59,6 +60,7 @@ ROUND_TRIP_REQUESTS = {
     "a pipeline of 20 MSETs of five keys": Commands(Requests.mset_of_five, 20),
     "MULTI with 20 INCRs": Commands(Requests.multi_of_twenty),
     "a script with 20 INCRs": Commands(Requests.script_of_twenty),
+    "the same as statements": Commands(Requests.statements_of_twenty),
 }
 ROUND_TRIP_JOBS = {"rq, per job": Jobs(rq_round, 10), "BullMQ, per job": Jobs(bullmq_round, 16)}
 

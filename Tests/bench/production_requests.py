@@ -21,6 +21,10 @@ local counts = {}
 for index, number in ipairs(ARGV) do counts[index] = redis.call('INCR', 'counter:' .. number) end
 return counts
 """
+STATEMENTS = """
+for _, number in ipairs(ARGV) do redis.call('INCR', 'counter:' .. number) end
+return tonumber(redis.call('GET', 'counter:' .. ARGV[#ARGV]))
+"""
 
 
 def string(number: int) -> tuple[bytes, bytes]:
@@ -102,6 +106,11 @@ class Requests:
     def script_of_twenty(self) -> Exchange:
         numbers = [self._own_number() for _ in range(20)]
         return Exchange(command("EVAL", SCRIPT, 0, *numbers), array([self._increment(number) for number in numbers]))
+
+    def statements_of_twenty(self) -> Exchange:
+        numbers = [self._own_number() for _ in range(20)]
+        replies = [self._increment(number) for number in numbers]
+        return Exchange(command("EVAL", STATEMENTS, 0, *numbers), replies[-1])
 
     def read_pages(self) -> Exchange:
         return mget([page(self._random.randrange(PAGE_COUNT)) for _ in range(10)])
