@@ -39,7 +39,7 @@ class Scan:
 
     def step(self):
         self.cursor, found = self.wire.call(*self.words, self.cursor or 0, "COUNT", 20)
-        assert int(self.cursor) < 1 << 53, "the cursor does not fit a JavaScript number"
+        assert int(self.cursor) < 10**14, "Lua would round the cursor"
         self.found.update(element.decode() for element in found)
 
     def advance(self, count=float("inf")):

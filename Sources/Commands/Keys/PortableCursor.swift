@@ -1,10 +1,14 @@
-// The cursors of the gateway, which stay valid when another node takes over, and have at most 53 bits for JavaScript.
+// The cursors of the gateway, which stay valid when another node takes over, and have at most the 14 digits that Lua
+// prints of a number.
 //
-//     SCAN                     tag (14 bits)   at target (1)   position (24)   slot (14)
-//     HSCAN, SSCAN and ZSCAN   tag (20 bits)   position (32)
+//     SCAN                     upper tag (1 to 180)   at target (1 bit)   lower tag (7)   position (17)   slot (14)
+//     HSCAN, SSCAN and ZSCAN   position   tag (20 bits)
 //
 // A position depends on the hash seed of its node, for which the tag stands. A node that finds a foreign tag begins the
 // slot or the collection again. So elements can repeat, but none is missed.
+//
+// Version 1.2 has the slot and the bit "at target" in the same places, and takes the upper tag for the whole one. So each
+// version routes the cursors of the other, and finds their tags foreign.
 
 internal import ApusKeyspace
 public import ApusProtocol
@@ -19,7 +23,10 @@ public enum SlotPresence: Sendable {
 }
 
 public struct PortableCursor {
-    private static let positionLimit: UInt64 = 1 << 24
+    /// A scan counts at the highest bit first. So in a larger table, a step goes on for a few buckets until its position fits.
+    private static let positionLimit: UInt64 = 1 << 17
+    /// The upper part is never 0, and keeps the cursor below 10¹⁴.
+    private static let tags: Range<UInt64> = (1 << 7)..<(181 << 7)
 
     public private(set) var slot: Int
     /// Whether the scan has finished the source of a slot that moves key by key, and goes on at its target.
@@ -35,11 +42,14 @@ public struct PortableCursor {
         slot = Int(number & 0x3FFF)
         position = number >> 14 & (Self.positionLimit - 1)
         isAtTarget = number >> 38 & 1 == 1
-        tag = number >> 39 & 0x3FFF
+        tag = (number >> 39) << 7 | number >> 31 & 0x7F
     }
 
     var number: UInt64 {
-        slot == slotCount ? 0 : tag << 39 | (isAtTarget ? 1 << 38 : 0) | position << 14 | UInt64(slot)
+        guard slot < slotCount else { return 0 }
+        assert(position < Self.positionLimit)
+        let tagBits: UInt64 = (tag >> 7) << 39 | (tag & 0x7F) << 31
+        return tagBits | (isAtTarget ? 1 << 38 : 0) | position << 14 | UInt64(slot)
     }
 
     /// The slots that a step between two cursors has completed.
@@ -52,7 +62,7 @@ public struct PortableCursor {
 
     /// Visits about `count` keys, and moves the cursor past them. This node must have its slot.
     mutating func advance(by count: Int, _ call: Call, _ visit: (Entry) -> Void) {
-        let (ownTag, first) = (call.seedTag(bitCount: 14), slot)
+        let (ownTag, first) = (call.seedTag(in: Self.tags), slot)
         if tag != ownTag {
             position = 0
             tag = ownTag
@@ -80,16 +90,16 @@ public struct PortableCursor {
 }
 
 extension Call {
-    /// A number from 1 on that is equal on nodes that hash keys in the same way.
-    func seedTag(bitCount: UInt64) -> UInt64 {
-        Array("fingerprint".utf8).withBytes { 1 + key(of: $0).hash >> 16 % (1 << bitCount - 1) }
+    /// A number that is equal on nodes that hash keys in the same way.
+    func seedTag(in range: Range<UInt64>) -> UInt64 {
+        Array("fingerprint".utf8).withBytes { range.lowerBound + key(of: $0).hash >> 16 % UInt64(range.count) }
     }
 
     /// Runs one step of a scan of elements, with the cursors of the gateway if the call comes from there.
     func scanPortably(from cursor: UInt64, _ step: (UInt64) -> UInt64) -> UInt64 {
         guard host.isRouted else { return step(cursor) }
-        let tag = seedTag(bitCount: 20)
-        let next = step(cursor >> 32 == tag ? cursor & 0xFFFF_FFFF : 0)
-        return next == 0 ? 0 : tag << 32 | next
+        let tag = seedTag(in: 1..<1 << 20)
+        let next = step(cursor & 0xF_FFFF == tag ? cursor >> 20 : 0)
+        return next == 0 ? 0 : next << 20 | tag
     }
 }

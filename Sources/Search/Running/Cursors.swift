@@ -58,6 +58,8 @@ final class Cursors: Sendable {
 
     static let greatestIdleMilliseconds = 300_000
     private static let countLimit = 1024
+    /// Lua prints a number with 14 digits.
+    private static let ids = 1..<100_000_000_000_000
 
     private let cursors = Mutex<[Int: Cursor]>([:])
 
@@ -77,7 +79,7 @@ final class Cursors: Sendable {
             guard cursors.count < Self.countLimit else {
                 throw SearchError("ERR A node has at most \(Self.countLimit) cursors")
             }
-            let id = Int.random(in: 1..<1 << 53)
+            let id = Int.random(in: Self.ids)
             cursors[id] = cursor
             return id
         }
