@@ -91,7 +91,7 @@ class Program(differential.Generator):
         if name in ("SWAPDB", "SCAN") or name.startswith("SORT") and options & {"BY", "GET"}:
             return True
         if name == "XREADGROUP" and len(self.keys_of(words)) > 1:
-            return True  # One shard creates the consumer although another lacks the group.
+            return True  # With per-key, one shard creates the consumer although another lacks the group.
         if name.endswith(("MPOP", "MSETEX")) and self.keys_of(words)[-1:] == [as_bytes(words[-1])]:
             return True  # If nothing follows the last key, the error of a split call has another text.
         if name == "SORT" and words[1:2] and words[1] in TYPED["list"] + TYPED["zset"]:

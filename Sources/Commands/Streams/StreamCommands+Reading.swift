@@ -23,6 +23,7 @@ extension StreamCommands {
             let value = try call.read(call.key(index), as: StreamValue.self)
             _ = try request.start(of: index, in: value, call)
         }
+        if request.isPeek { return try request.peek(call) }
         let opening = call.reply.openArray()
         var served = 0
         for index in request.keys {
@@ -66,9 +67,16 @@ extension StreamCommands {
             _ = try request.groupStart(of: index, call)
         }
         call.propagateNothingElse()
+        if request.isPeek { return try request.peek(call) }
         let opening = call.reply.openArray()
         var served = 0
         for index in request.keys {
+            if call.isGroupProbe(at: request.idIndex(of: index)) {
+                call.reply.openStream(call.arguments[index])
+                call.reply.array(0)
+                served += 1
+                continue
+            }
             let (value, group) = try call.findGroup(index, request.group)
             let reader = GroupReader(call, request, value, group, keyAt: index)
             let start = try request.groupStart(of: index, call)
@@ -135,6 +143,8 @@ private struct ReadRequest {
     /// are read. Nil without CLAIM.
     private(set) var leastIdle: Int64?
     private(set) var keys = 0..<0
+    /// See `StreamPeek`.
+    private(set) var isPeek = false
     private let isOfGroup: Bool
     private var mayWait = false
     private var deadline: Int64?
@@ -151,7 +161,9 @@ private struct ReadRequest {
     private mutating func read(_ call: Call, at index: Int) throws(CommandError) -> Int {
         let word = call.arguments[index]
         let wordCount = call.arguments.count - index - 1
-        if word.isWord("BLOCK"), wordCount > 0 {
+        let peeks = word.isWord(StreamPeek.option) && call.host.isRouted
+        if word.isWord("BLOCK") || peeks, wordCount > 0 {
+            isPeek = peeks
             if call.followsRedis70, call.host.isInScript {
                 throw .text(
                     isOfGroup
@@ -209,7 +221,7 @@ private struct ReadRequest {
         "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."
     )
 
-    private func idIndex(of key: Int) -> Int { key + keys.count }
+    func idIndex(of key: Int) -> Int { key + keys.count }
 
     /// Returns the id after which XREAD reads the stream of the key at `index`.
     func start(of index: Int, in value: StreamValue?, _ call: Call) throws(CommandError) -> StreamID {
@@ -274,6 +286,34 @@ private struct ReadRequest {
             tryingAgainAt: try nextClaim(call),
             replacing: replacements
         )
+    }
+
+    /// Waits as the command would. Otherwise replies with the last id of each stream.
+    func peek(_ call: Call) throws(CommandError) {
+        var isAnyReady = false
+        for index in keys where try isReady(index, call) { isAnyReady = true }
+        if !isAnyReady, try nextClaim(call) ?? .max > call.now, try waits(call) {
+            for index in keys where isOfGroup {
+                let (value, found) = try call.findGroup(index, group)
+                _ = call.consumer(group + 1, of: found, in: value, under: index)
+            }
+            return
+        }
+        let opening = call.reply.openArray()
+        for index in keys {
+            let lastID: StreamID = try call.find(call.key(index), as: StreamValue.self)?.state.lastID ?? .zero
+            call.reply.openStream(call.arguments[index])
+            call.reply.bulk(lastID)
+        }
+        call.reply.closeStreams(opening, count: keys.count)
+    }
+
+    /// Whether the command would answer for a stream, even without CLAIM.
+    private func isReady(_ index: Int, _ call: Call) throws(CommandError) -> Bool {
+        guard let value = try call.find(call.key(index), as: StreamValue.self) else { return false }
+        guard isOfGroup else { return try value.lastValidID > start(of: index, in: value, call) }
+        guard try groupStart(of: index, call) == .greatest else { return true }
+        return try value.lastValidID > call.findGroup(index, group).1.lastID
     }
 
     /// Returns the earliest time at which a currently pending entry can be claimed, in Unix milliseconds.
@@ -398,5 +438,9 @@ private struct GroupReader {
             return replied != count
         }
         call.reply.closeArray(opening, count: replied)
+        // The commit of drafts applies the claims above, which would make the consumer active.
+        if call.drafts != nil, replied > 0 {
+            call.propagateTimes(of: consumer, in: group, under: call.arguments[keyIndex])
+        }
     }
 }

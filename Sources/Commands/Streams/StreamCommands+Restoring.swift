@@ -22,6 +22,11 @@ extension Call {
             && arguments[10].isWord("JUSTID") && arguments[11].isWord("FORCE")
     }
 
+    func propagateTimes(of consumer: StreamConsumer, in group: StreamGroup, under key: Bytes) {
+        let (name, seen, active) = (consumer.name, consumer.seenTime, consumer.activeTime)
+        propagate("XCLAIM", key, group.name, name, 0, "0-0", "TIME", seen, "RETRYCOUNT", active, "JUSTID", "FORCE")
+    }
+
     func restoreClaim(in group: StreamGroup, of value: StreamValue) throws(CommandError) {
         let (id, time, count) = (try streamID(5), try integer(7), try integer(9))
         let name = arguments[3]

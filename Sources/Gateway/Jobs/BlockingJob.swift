@@ -9,6 +9,7 @@
 // asked only to wait, and a failure of its node is no error.
 //
 // XREADGROUP first goes through all groups with a probe, so that no shard delivers entries if another one has an error.
+// With streams in several groups, the remote sessions only peek, and an `AtomicStreamRead` gets the entries.
 //
 // If the two keys of BLMOVE are on different nodes, the remote session only waits, and a `CrossShardJob` moves the
 // element. A transaction writes to the log, so it begins only when the source exists. LMOVE and SMOVE come here for the
@@ -69,6 +70,7 @@ final class BlockingJob: GatewayJob {
     private var failure: GatewayError?
     private var move: Move?
     private var hasTriedMove = false
+    private var streamRead: AtomicStreamRead?
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
         command = request.command
@@ -79,8 +81,9 @@ final class BlockingJob: GatewayJob {
         layout = command.routing == .together ? nil : KeyLayout(command, request.arguments)
         startTime = client.gateway.now
         retries = Retries(at: client.gateway.now)
-        regroup(client.gateway.topology)
-        if groups.count > 1, client.gateway.settings.consistency == .strict {
+        regroup(client)
+        // A transaction has a probe of its own.
+        if groups.count > 1, client.gateway.settings.consistency == .strict, streamRead?.isDue != true {
             probe = command.groupProbe(for: request.arguments)
         }
         let onlyAsks = client.isIdleConsumer && command.mayChangeAnything && command.routing != .allReady
@@ -92,11 +95,12 @@ final class BlockingJob: GatewayJob {
         unblockingError = error
     }
 
-    var isPreparing: Bool { if case .runs(let job) = move { job.isPreparing } else { false } }
+    var isPreparing: Bool { if case .runs(let job) = move { job.isPreparing } else { streamRead?.isPreparing == true } }
 
     func end(_ client: Forwarder) {
         for group in groups { group.stream?.abandon() }
         if case .runs(let job) = move { job.end(client) }
+        streamRead?.end(client)
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
@@ -105,6 +109,7 @@ final class BlockingJob: GatewayJob {
         // The group that is being tried comes first. Its outcome decides whether the others matter.
         if let index = groups.firstIndex(where: { $0.state == .trying }) { collect(from: index, client) }
         guard !groups.contains(where: { $0.state == .trying }) else { return false }
+        guard readStreamsIfDue(client) else { return false }
         for index in groups.indices where replies.isEmpty && groups[index].state == .waiting {
             collect(from: index, client)
         }
@@ -116,7 +121,7 @@ final class BlockingJob: GatewayJob {
         // Even the shortest timeout leaves time to try each group once.
         let end = max(deadline ?? .max, client.isBlocked ? .min : startTime + Self.firstPassMilliseconds)
         let isOver = client.gateway.now >= end
-        let hasEnough = !replies.isEmpty && (command.routing != .allReady || client.isBlocked)
+        let hasEnough = !replies.isEmpty && (command.routing != .allReady || client.isBlocked || streamRead != nil)
         if failure == nil, !isOver, !hasEnough {
             if groups.contains(where: { $0.state == .untried }) { tryNext(client) }
             let isOpen = groups.contains { $0.state == .untried || $0.state == .trying }
@@ -138,12 +143,13 @@ final class BlockingJob: GatewayJob {
     // MARK: Groups
 
     /// Forms the groups of the keys that are not done yet. Their waits end.
-    private func regroup(_ topology: Topology) {
+    private func regroup(_ client: Forwarder) {
+        let topology = client.gateway.topology
         let done = groups.filter { $0.state == .empty }
         let doneKeys = Set(done.flatMap(\.keys))
         for group in groups { group.stream?.abandon() }
         groups = []
-        guard layout != nil else {
+        guard let layout else {
             groups = [Group(keys: Array(slots.indices))]
             if !topology.areOnOneShard(slots) { move = move ?? .awaitsSource }
             return
@@ -163,14 +169,20 @@ final class BlockingJob: GatewayJob {
             }
         }
         groups += done
+        if command.routing == .allReady, groups.count > 1, streamRead == nil, replies.isEmpty,
+            client.gateway.settings.consistency == .strict, topology.map.supports(.pipelineRuns)
+        {
+            streamRead = AtomicStreamRead(command, words, layout, expectsEntries: !client.isIdleConsumer)
+        }
     }
 
     private func tryNext(_ client: Forwarder) {
         let gateway = client.gateway
         if groups.contains(where: { $0.state == .untried && !gateway.topology.areOnOneShard($0.keys.map { slots[$0] }) }
         ) {
-            regroup(gateway.topology)
+            regroup(client)
         }
+        guard streamRead?.isDue != true else { return client.alert() }
         guard failure == nil, let index = groups.firstIndex(where: { $0.state == .untried }) else { return }
         if case .isDue = move {
             move = .runs(CrossShardJob(command, OwnedArguments(words), client))
@@ -198,7 +210,9 @@ final class BlockingJob: GatewayJob {
     }
 
     private func request(for group: Group) -> [UInt8] {
-        let (buffer, owned) = (ReplyBuffer(capacity: 256), OwnedArguments(probe ?? words))
+        let (buffer, owned) = (
+            ReplyBuffer(capacity: 256), OwnedArguments(probe ?? streamRead?.peekRequest(for: words) ?? words)
+        )
         if let layout {
             layout.write(owned.arguments, keys: group.keys, to: buffer)
         } else {
@@ -207,6 +221,10 @@ final class BlockingJob: GatewayJob {
             for position in words.indices { words[position == 2 && move != nil ? 1 : position].withBytes(buffer.bulk) }
         }
         return withExtendedLifetime(owned) { buffer.unsent.array }
+    }
+
+    private func mayTake(from group: Group) -> Bool {
+        command.mayChangeAnything && !group.onlyAsks && move == nil && probe == nil && streamRead == nil
     }
 
     // MARK: Events
@@ -240,7 +258,7 @@ final class BlockingJob: GatewayJob {
                 guard redirect.kind == .ask || redirect.kind == .splitSlot, layout != nil, groups[index].keys.count > 1
                 else { return }
                 openSlots.insert(redirect.slot)
-                return regroup(gateway.topology)
+                return regroup(client)
             case .reply(let range):
                 let answer = stream.received[range]
                 if answer.isError {
@@ -248,6 +266,10 @@ final class BlockingJob: GatewayJob {
                 } else if answer.isNull {
                     nullReply = answer.array
                     if !wasTrying { deadline = .min }  // CLIENT UNBLOCK has ended the wait of the remote session.
+                } else if probe == nil, streamRead != nil {
+                    streamRead?.noteEntries()
+                    retries = Retries(at: gateway.now)
+                    return finish(index, as: .untried)
                 } else if probe == nil {
                     replies.append(answer.array)
                     if command.mayChangeAnything { client.noteWrite(on: stream.node) }
@@ -257,8 +279,7 @@ final class BlockingJob: GatewayJob {
             case .end(let ending):
                 finish(index, as: .untried)
                 switch ending {
-                case .lost(let reason)
-                where wasTrying && command.mayChangeAnything && !groups[index].onlyAsks && move == nil && probe == nil:
+                case .lost(let reason) where wasTrying && mayTake(from: groups[index]):
                     failure = .unknownOutcome(reason: reason)
                 case .lost(let reason): retries.note(reason, gateway)
                 case .refused(let error): failure = .passed(error)
@@ -287,6 +308,21 @@ final class BlockingJob: GatewayJob {
             setDeadline(after: milliseconds == 0 ? nil : milliseconds)
         }
         client.noteBlocked()
+    }
+
+    /// Returns false while a transaction runs.
+    private func readStreamsIfDue(_ client: Forwarder) -> Bool {
+        guard failure == nil, var read = streamRead, read.isDue else { return true }
+        let outcome = read.advance(&words, client)
+        streamRead = read
+        switch outcome {
+        case nil: return false
+        case .reply(let answer): replies = [answer]
+        case .nothing(let milliseconds): if deadline == nil { setDeadline(after: milliseconds) }
+        case .tooLarge: streamRead = nil
+        case .postponed: retries.note("a shard of its streams is unavailable", client.gateway)
+        }
+        return true
     }
 
     private func setDeadline(after milliseconds: Int64?) {
