@@ -46,7 +46,8 @@ public enum StreamCommands {
         if message != nil, call.host.isReplaying ? !request.hasID : knownID != nil {
             present?.noteRepetition()
             call.noteChange(ofKeyAt: 1)
-            call.propagateNothingElse()
+            // Only its effects remain of a call on drafts. The commit replays this call, and so counts the repetition.
+            if call.drafts == nil { call.propagateNothingElse() }
             return knownID.map { call.reply.bulk($0) } ?? call.reply.null()
         }
         let id = try request.id(after: present?.state.lastID ?? .zero, now: now)

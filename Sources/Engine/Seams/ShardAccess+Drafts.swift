@@ -91,6 +91,8 @@ extension ShardAccess {
         messages.forEach(executor.broker.release)
     }
 
+    package func keep(_ accesses: DraftAccesses) { accesses.apply { executor.call.keyspace(of: $0) } }
+
     /// Removes a locked key without a draft, if it has expired at `time`. The lock would keep it alive.
     ///
     /// - Returns: false if only the drafts lack it, because writes are paused.

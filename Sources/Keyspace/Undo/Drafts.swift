@@ -33,6 +33,8 @@ public final class Drafts: @unchecked Sendable {
     public private(set) var byteCount = 0
     /// The slots of the keys whose values have moved to other keys. Each command needs their partitions.
     public private(set) var sourceSlots: Set<Int> = []
+    /// They outlast `free`.
+    public private(set) var accesses = DraftAccesses()
     private var drafts: [StoredKey: Draft] = [:]
     private var created: Set<StoredKey> = []
     private var countChanges: [Int: Int] = [:]
@@ -85,6 +87,7 @@ public final class Drafts: @unchecked Sendable {
                 journal.shape == redo.shape
             else { return false }
             journal.attachValue(as: stored, expiry: expiry, in: keyspace, after: redo.steps)
+            if let access = accesses[stored] { keyspace.storedEntry(of: stored)?.access = access }
             copyIfCheaper(stored, in: keyspace, replayedByteCount: redo.byteCount + journal.byteCount)
         }
         return true
@@ -99,6 +102,7 @@ public final class Drafts: @unchecked Sendable {
             let (key, keyspace) = (original.key, original.keyspace)
             let (entry, isKept) = (keyspace.takeOut(key), key.withKey { isOwn($0, key.database) })
             var draft = Draft(keyspace: keyspace, typeName: entry?.typeName)
+            if isKept { accesses[key] = entry?.access }
             if let entry, let journal = log.journal(of: entry) {
                 draft.value = .changed(journal, expiry: entry.expiry)
                 if journal.origin != key { sourceSlots.insert(journal.origin.slot) }

@@ -4,6 +4,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusKeyspace
 internal import ApusProtocol
 
 public struct TentativeStep: Sendable {
@@ -98,6 +99,8 @@ struct CallEffects: Sendable {
 
     var changes: [Change] = []
     var messages: [HeldMessage] = []
+    /// Not encoded, because each node has its own idle times and frequencies.
+    var accesses = DraftAccesses()
 }
 
 // MARK: - Encoding

@@ -56,5 +56,6 @@ extension ShardAccess {
 
     func commit(_ effects: CallEffects, as changes: [Statement], at time: Int64) {
         commit(Array(zip(changes, effects.changes.map(\.readers))), effects.messages, at: time)
+        keep(effects.accesses)
     }
 }

@@ -30,8 +30,8 @@ final class OpenAttempt {
     var byteCount: Int { recordedByteCount + drafts.byteCount + 256 * keys.count }
 
     var effects: CallEffects {
-        guard hasChanges, !expiries.isEmpty else { return recorded }
-        return CallEffects(changes: expiries + recorded.changes, messages: recorded.messages)
+        let changes = hasChanges && !expiries.isEmpty ? expiries + recorded.changes : recorded.changes
+        return CallEffects(changes: changes, messages: recorded.messages, accesses: drafts.accesses)
     }
 
     // MARK: Locks

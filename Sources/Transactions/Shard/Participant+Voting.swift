@@ -13,6 +13,7 @@ extension Participant {
         _ = try admitEnd(of: open, step, writes: hasEffects && homeSlot != nil)
         closeAttempt()
         guard hasEffects else {
+            shard.keep(open.drafts.accesses)
             table.release(step.id, at: shard.now)
             shard.keysDidBecomeFree()
             return .done
