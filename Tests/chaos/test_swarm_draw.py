@@ -5,7 +5,18 @@ from pathlib import Path
 
 import pytest
 
-from swarm.draw import DISRUPTIONS, OPERATIONS, WITHOUT_DISRUPTION, Fault, Feature, Round, Wishes, draw, is_possible
+from swarm.draw import (
+    DISRUPTIONS,
+    ON_REQUEST,
+    OPERATIONS,
+    WITHOUT_DISRUPTION,
+    Fault,
+    Feature,
+    Round,
+    Wishes,
+    draw,
+    is_possible,
+)
 from swarm.meetings import Meetings
 from swarm.options import draws, parse_arguments
 from swarm.shrink import shrink
@@ -23,9 +34,14 @@ def test_a_seed_repeats_its_draw():
 
 
 def test_each_feature_meets_each_fault_and_is_also_off():
-    met = {(feature, fault) for each in DRAWS for feature in each.features for r in each.rounds for fault in r.faults}
+    runs = DRAWS + [draw(seed, Wishes(required=ON_REQUEST)) for seed in range(20)]
+    met = {(feature, fault) for each in runs for feature in each.features for r in each.rounds for fault in r.faults}
     assert len(met) == len(Feature) * len(Fault)
     assert all(any(feature not in each for each in DRAWS) for feature in Feature)
+
+
+def test_some_faults_come_only_on_request():
+    assert ON_REQUEST.isdisjoint(fault for each in DRAWS for during in each.rounds for fault in during.faults)
 
 
 def test_a_round_has_only_faults_that_fit_its_features_and_each_other():

@@ -45,6 +45,8 @@ class Fault(StrEnum):
     REINDEX = "reindex"
     RESTORE = "restore"
     ROLLBACK = "rollback"
+    SCRIPT_BURST = "script-burst"
+    LONG_SCRIPTS = "long-scripts"
     # Disruptions
     KILL = "kill"
     RESTART = "restart"
@@ -54,6 +56,7 @@ class Fault(StrEnum):
     RESYNC = "resync"
     STORE_OUTAGE = "store-outage"
     SLOW_DISK = "slow-disk"
+    HANG = "hang"
 
 
 #: A round has an operation of an administrator or a client, and a disruption at the same time.
@@ -63,6 +66,8 @@ DISRUPTIONS = tuple(Fault)[len(OPERATIONS) :]
 WITHOUT_CLIENTS = frozenset({Fault.RESTORE, Fault.ROLLBACK})
 #: The manual promises nothing for these operations if a node fails meanwhile.
 WITHOUT_DISRUPTION = WITHOUT_CLIENTS | {Fault.MOVE_KEYS}
+#: A run has these faults only if an option names them.
+ON_REQUEST = frozenset({Fault.SCRIPT_BURST, Fault.LONG_SCRIPTS, Fault.HANG})
 NEEDS = {
     Fault.FLUSH: Feature.DATABASES,
     Fault.REINDEX: Feature.SEARCH,
@@ -194,7 +199,8 @@ def _rounds(chance: random.Random, features: frozenset[Feature], wishes: Wishes)
     """Each fault comes once before any comes again. The required ones come first, and add rounds if they must."""
 
     def deck(faults: tuple[Fault, ...]) -> list[Fault]:
-        shuffled = chance.sample(faults, len(faults))
+        offered = [each for each in faults if each not in ON_REQUEST - wishes.required]
+        shuffled = chance.sample(offered, len(offered))
         allowed = [each for each in shuffled if each not in wishes.excluded and is_possible(each, features)]
         return sorted(allowed, key=lambda fault: fault not in wishes.required)
 

@@ -186,7 +186,9 @@ class Rounds:
             site.note(f"the cluster has {layout}")
             shard = self._chance.choice(layout.shards)
             chance = self._new_chance()
-            scene = Scene(site, self._network, self._ballast, self._last_writer, layout, shard, chance, effects)
+            scene = Scene(
+                site, self._network, self._ballast, self._ledger, self._last_writer, layout, shard, chance, effects
+            )
             if faults.operation not in WITHOUT_CLIENTS:
                 effects.stale_tags |= topology.stale_tags(scene, faults)
                 self._overlap(faults, scene)

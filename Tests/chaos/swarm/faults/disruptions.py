@@ -1,6 +1,6 @@
 """The failures of machines, networks and disks. Each has ended when its function returns.
 
-A disruption takes at most one node away, which the write quorum covers.
+A disruption takes at most one node away, which the write quorum covers. A shard that hangs keeps all its data.
 """
 
 import contextlib
@@ -45,6 +45,18 @@ def stop(scene: Scene) -> None:
     node.send_signal(signal.SIGSTOP)
     _last(scene)
     node.send_signal(signal.SIGCONT)
+
+
+def hang(scene: Scene) -> None:
+    """All nodes of the shard stand still, so that no failover helps those who wait for it."""
+    nodes = [node for node in scene.site.running if node in scene.shard.members]
+    scene.note(f"stop {nodes}")
+    scene.effects.failed_nodes.update(node.name for node in nodes)
+    for node in nodes:
+        node.send_signal(signal.SIGSTOP)
+    _last(scene)
+    for node in nodes:
+        node.send_signal(signal.SIGCONT)
 
 
 def partition(scene: Scene) -> None:
@@ -110,4 +122,5 @@ DISRUPTIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.RESYNC: resync,
     Fault.STORE_OUTAGE: store_outage,
     Fault.SLOW_DISK: slow_disk,
+    Fault.HANG: hang,
 }

@@ -13,7 +13,7 @@ from swarm.clients import ballast, documents
 from swarm.clients.random_commands import SCRATCH_DATABASE
 from swarm.deployment import HIDDEN_FLUSHDB
 from swarm.draw import BASE_BYTES, KB, MB, Fault, Feature
-from swarm.faults import topology
+from swarm.faults import scripts, topology
 from swarm.faults.scene import Scene
 from swarm.findings import Check, Finding
 from swarm.site import Words, retry
@@ -149,4 +149,6 @@ OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.REINDEX: reindex,
     Fault.RESTORE: restore,
     Fault.ROLLBACK: rollback,
+    Fault.SCRIPT_BURST: scripts.burst,
+    Fault.LONG_SCRIPTS: scripts.long_scripts,
 }

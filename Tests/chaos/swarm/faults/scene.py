@@ -10,6 +10,7 @@ from network import Network
 from swarm.clients.ballast import Ballast
 from swarm.clients.pipelines import PipelineWriter
 from swarm.findings import Finding
+from swarm.ledger import Ledger
 from swarm.site import Site
 from workload import slot_of
 
@@ -32,6 +33,7 @@ class Scene:
     site: Site
     network: Network
     ballast: Ballast
+    ledger: Ledger
     #: Sends a pipeline to each node that is about to be killed.
     last_writer: PipelineWriter
     #: The layout before the faults.

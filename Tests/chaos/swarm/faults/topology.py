@@ -47,7 +47,7 @@ def tags_of(layout: FleetLayout, primaries: Collection[Server]) -> set[bytes]:
 
 def stale_tags(scene: Scene, faults: Round) -> set[bytes]:
     """A primary that pauses for a failover may answer with stale values, and so may the stopped target of a move."""
-    if faults.operation in ATOMIC_MOVES and faults.disruption is Fault.STOP:
+    if faults.operation in ATOMIC_MOVES and faults.disruption in (Fault.STOP, Fault.HANG):
         return tags_of(scene.layout, scene.layout.primaries)
     return tags_of(scene.layout, [scene.shard.primary]) if HAND_OVERS.intersection(faults.faults) else set()
 
