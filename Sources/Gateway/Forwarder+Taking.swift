@@ -37,6 +37,7 @@ extension Forwarder {
         }
         let (consumed, interruption) =
             executor.isStalled ? executor.runWhileStalled(session, input) : executor.run(session, input)
+        if consumed > 0 { missingScripts.noteAnswers() }
         if executor.hasRecordedInRun { noteOwnWrite() }
         guard case .elsewhere = interruption else { return (consumed, interruption) }
         guard let count = take(input[consumed..<input.count], isAdmitted: true) else { return (input.count, .closes) }
@@ -56,6 +57,10 @@ extension Forwarder {
         guard let first = parser.next(), isAdmitted || mayForward(first) else { return nil }
         let (gateway, session, facts) = (gateway, session, ClientFacts(self))
         let isUndone = router.takeUndone()
+        if !isUndone, let search = missingScripts.search(before: first, of: self) {
+            begin(search, commandCount: 0, byteCount: 0)
+            return 0
+        }
         watches.releaseIfEnded(by: router)
         var plan = ExecutionPlan(
             first.command,
@@ -94,7 +99,8 @@ extension Forwarder {
             if shard.isMonitored { shard.show(forwarded: request.command, request.arguments, of: session) }
             guard request.end < runOffset ?? input.count, shard.mayForward(for: session),
                 batchLimit.allowsMore(after: batch.plan.commandCount, byteCount: request.end),
-                let next = parser.next(), mayForward(next)
+                let next = parser.next(), mayForward(next),
+                MissingScripts.digests(in: next.command, next.arguments, of: self).isEmpty
             else { break }
             plan = ExecutionPlan(next.command, next.arguments, after: .notHere, facts)
             guard plan.fitsBatch else { break }

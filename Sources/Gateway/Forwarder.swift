@@ -55,6 +55,7 @@ package final class Forwarder {
     var batchLimit = BatchLimit()
     var readWindow = ReadWindow()
     var runs = RunHistory()
+    var missingScripts = MissingScripts()
     /// Whether the last commands were forwarded. The next one probably is, too, so the executor need not parse it first.
     var expectsForwarding = false
     /// Whether the last blocking command had to wait, so that the next one probably finds nothing either.
@@ -174,7 +175,8 @@ package final class Forwarder {
         counted.take()?.count(reply.unsent, of: session, ShardAccess(gateway.executor))
         endJob()
         feeds?.willReply()
-        if session.cachesKeys { gateway.executor.tracker.endCaching(session) }
+        // After a search, the command has yet to run.
+        if session.cachesKeys, !(job is ScriptSearch) { gateway.executor.tracker.endCaching(session) }
         gateway.host.finishForwarding(for: session, with: reply)
         reply.clear()
     }

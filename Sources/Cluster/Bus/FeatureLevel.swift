@@ -36,12 +36,14 @@ public enum ClusterFeature: Sendable {
     case pipelineRuns
     /// The node runs several calls of a script in one step.
     case batchedCalls
+    /// The node sends its scripts to a gateway that lacks them.
+    case scriptSearch
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
-        case .pipelineRuns, .batchedCalls: .apus13
+        case .pipelineRuns, .batchedCalls, .scriptSearch: .apus13
         }
     }
 }

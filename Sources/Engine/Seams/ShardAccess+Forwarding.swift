@@ -15,6 +15,10 @@ extension ShardAccess {
         executor.admission.mayForward(command, arguments, of: session)
     }
 
+    package func hasScript(digest: Bytes) -> Bool {
+        (try? executor.scriptSlot.script(digest, as: .digest, in: executor.core.scripts)) != nil
+    }
+
     /// A key that a client knows to be missing may be created on the target of a move.
     package func invalidateSlots(openedSince former: SlotMap, in map: SlotMap) {
         guard executor.core.trackingTotals.keyCount > 0 else { return }

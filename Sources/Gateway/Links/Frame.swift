@@ -45,6 +45,8 @@ struct Frame {
         case lostTarget
         /// The sender's `LogicalClock`, in 8 bytes. It comes before other frames when that is used and has changed.
         case time
+        /// The digests of a `ScriptSearch`, on a stream without a remote session. It needs `ClusterFeature.scriptSearch`.
+        case findScripts
     }
 
     static let headerByteCount = 9
@@ -113,7 +115,7 @@ enum LinkVersion: UInt8, Comparable {
     case first
     /// Adds the frames `hangUp` and `publish`, and `Step.Decide.Options`.
     case second
-    /// Adds the frames after `publish`, and the `RemoteOptions` that say so.
+    /// Adds the frames from `age` to `time`, and the `RemoteOptions` that say so.
     case third
 
     static let latest = third

@@ -113,6 +113,11 @@ final class IncomingLink {
         case .resume: remote?.resume()
         case .unwatch: remote?.session.map(gateway.executor.unwatch)
         case .script: if remote != nil { gateway.executor.core.scripts.remember(frame.payload) }
+        case .findScripts where multiplexer.isBackedUp:
+            multiplexer.send(.close, on: frame.stream, CloseReason.lost(reason: "its link is full").encoded)
+        case .findScripts:
+            let sources = ScriptSearch.answer(to: frame.payload, from: gateway.executor.core.scripts)
+            multiplexer.send(.data, on: frame.stream, sources)
         case .close: remoteSessions.removeValue(forKey: frame.stream)?.detach().map(gateway.host.close)
         case .ping:
             if !frame.payload.isEmpty { version = LinkVersion(announced: frame.payload) }

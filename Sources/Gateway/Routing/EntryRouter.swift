@@ -17,7 +17,7 @@ final class EntryRouter: SessionRouter {
 
     func mayRunHere(_ command: Command, _ arguments: Arguments) -> Bool {
         guard let client, case .here = ExecutionPlan(command, arguments, ClientFacts(client)) else { return false }
-        return true
+        return !client.missingScripts.check(command, arguments, of: client)
     }
 
     func retries(_ command: Command, after refusal: CommandRefusal) -> Bool {

@@ -121,13 +121,14 @@ final class CrossShardJob: GatewayJob {
 }
 
 extension Gateway {
-    /// Returns the source that the node of a command needs besides it. Also stores a script that the command brings.
+    /// Returns the sources that the node of a command needs besides it. Also stores a script that the command brings.
     func scripts(for command: Command, _ arguments: Arguments) -> [[UInt8]] {
         switch command.scope {
-        case .script(.digest): return executor.core.scripts.source(ofScript: arguments[1]).map { [$0] } ?? []
         case .script(.source): executor.rememberScript(arguments[1])
         default: if command.group == .scripting, command.name == "script|load" { executor.rememberScript(arguments[2]) }
         }
-        return []
+        return command.digestPositions(in: arguments).compactMap {
+            executor.core.scripts.source(ofScript: arguments[$0])
+        }
     }
 }
