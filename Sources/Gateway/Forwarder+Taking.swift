@@ -136,7 +136,7 @@ extension Forwarder {
     private func makeJob(_ plan: ExecutionPlan, for request: ParsedRequest) -> any GatewayJob {
         if request.command.runsTransaction, let transaction = session.transaction {
             gateway.executor.endTransaction(session)
-            return TransactionJob.make(plan, for: transaction, self)
+            return CachingJob(plan, for: transaction, self) ?? TransactionJob.make(plan, for: transaction, self)
         }
         switch plan {
         case .transaction:

@@ -27,6 +27,15 @@ public final class Transaction {
 
     package var canBeUndone: Bool { queued.allSatisfy(\.command.canBeUndone) }
 
+    /// Returns a copy without some commands. It keeps the flags and the partitions of all.
+    package func removing(where isRemoved: (Queued) -> Bool) -> Transaction {
+        let rest = Transaction()
+        rest.queued = queued.filter { !isRemoved($0) }
+        (rest.flags, rest.partitions, rest.byteCount) = (flags, partitions, byteCount)
+        (rest.isAborted, rest.selectedDatabase) = (isAborted, selectedDatabase)
+        return rest
+    }
+
     func append(_ command: Command, _ arguments: Arguments, _ flags: CommandFlags, _ partitions: PartitionSet) {
         let owned = OwnedArguments(copying: arguments)
         queued.append(Queued(command: command, arguments: owned))

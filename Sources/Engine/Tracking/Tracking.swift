@@ -5,7 +5,8 @@
 // read them or not (`Broadcasts`).
 
 public import ApusCluster
-internal import ApusProtocol
+internal import ApusCommands
+package import ApusProtocol
 
 /// The options and the state of CLIENT TRACKING for one client.
 ///
@@ -48,6 +49,23 @@ public struct Tracking {
     package var remembersKeys: Bool {
         if options.contains(.broadcast) { return false }
         return options.contains(.optIn) ? isCachingGiven : !(options.contains(.optOut) && isCachingGiven)
+    }
+}
+
+extension Session {
+    /// Returns the error of CLIENT CACHING with this argument; nil if it is valid.
+    package func refusal(ofCaching mode: Bytes) -> String? {
+        guard let options = tracking?.options else {
+            return "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT "
+                + "mode enabled"
+        }
+        if mode.isWord("yes") {
+            return options.contains(.optIn)
+                ? nil : "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
+        }
+        guard mode.isWord("no") else { return "ERR syntax error" }
+        return options.contains(.optOut)
+            ? nil : "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
     }
 }
 

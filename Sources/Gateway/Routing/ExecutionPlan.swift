@@ -109,7 +109,7 @@ enum ExecutionPlan: Equatable {
             self = progress == .none ? .here : .refuse(error: "ERR EXEC without MULTI")
             return
         }
-        let (calls, watchedSlots) = (transaction.calls, facts.watchedSlots)
+        let (calls, watchedSlots) = (transaction.calls.lazy.filter { !$0.command.setsCaching }, facts.watchedSlots)
         let findsKeys = progress == .undone || facts.expectsOtherShards(transaction)
         if transaction.isAborted {
             self = .refuse(error: Self.abortText + " previous errors.")
@@ -224,6 +224,9 @@ extension PlanningFacts {
 }
 
 extension Command {
+    /// Whether it is CLIENT CACHING, which the entry node answers even in a forwarded MULTI.
+    var setsCaching: Bool { group == .connection && name == "client|caching" }
+
     /// Whether it changes the state of the connection, which a remote session would keep to itself.
     fileprivate var needsOwnConnection: Bool {
         group == .connection && flags.contains(.noscript) || routing == .subscription

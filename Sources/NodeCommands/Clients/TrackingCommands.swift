@@ -95,25 +95,7 @@ extension ClientCommands {
         scope: .nothing,
         syntax: "mode(YES | NO)"
     ) { call throws(CommandError) in
-        guard let tracking = call.session.tracking else {
-            throw .text(
-                """
-                ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode \
-                enabled
-                """
-            )
-        }
-        if call.arguments[2].isWord("yes") {
-            guard tracking.options.contains(.optIn) else {
-                throw .text("ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
-            }
-        } else if call.arguments[2].isWord("no") {
-            guard tracking.options.contains(.optOut) else {
-                throw .text("ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
-            }
-        } else {
-            throw .syntax
-        }
+        if let refusal = call.session.refusal(ofCaching: call.arguments[2]) { return call.reply.error(refusal) }
         call.session.tracking?.isCachingGiven = true
         call.reply.ok()
     }
