@@ -95,6 +95,7 @@ extension Forwarder {
             if request.command.flags.contains(.runsScript), case .script(.source) = request.command.scope {
                 gateway.executor.rememberScript(request.arguments[1])
             }
+            noteCachedKeys(of: request.command, request.arguments)
             batch.plan.add(request, isSplittable: plan == .split, gateway)
             if shard.isMonitored { shard.show(forwarded: request.command, request.arguments, of: session) }
             guard request.end < runOffset ?? input.count, shard.mayForward(for: session),
@@ -138,6 +139,7 @@ extension Forwarder {
             gateway.executor.endTransaction(session)
             return CachingJob(plan, for: transaction, self) ?? TransactionJob.make(plan, for: transaction, self)
         }
+        noteCachedKeys(of: request.command, request.arguments)
         switch plan {
         case .transaction:
             expectsForwarding = true

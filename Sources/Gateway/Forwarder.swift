@@ -308,7 +308,7 @@ package final class Forwarder {
 
     /// - Parameter hasNewOwners: whether a slot may have another owner.
     func topologyDidChange(hasNewOwners: Bool) {
-        if hasNewOwners { feeds?.tracking?.add(.all) }
+        if hasNewOwners { feeds?.tracking?.noteLoss() }
         // No message or element can reach the client any more. It must look for another node.
         if gateway.topology.map.hasLeftCluster || gateway.topology.map.isForgotten { streamDidEnd(.killed) }
         streamsByIndex.removeAll(keepingCapacity: true)
@@ -329,6 +329,13 @@ package final class Forwarder {
 
     /// Sets whether the client gets the lines of MONITOR from the other members.
     package func setMonitoring(_ isOn: Bool) { needFeeds().setMonitoring(isOn) }
+
+    /// Notes the keys of a command that the next job runs, if the client may cache them.
+    @inline(__always)
+    func noteCachedKeys(of command: Command, _ arguments: Arguments) {
+        guard session.cachesKeys, command.flags.contains(.readonly), let tracking = session.tracking else { return }
+        command.forEachKey(in: arguments) { feeds?.tracking?.noteRead(of: arguments[$0].array, tracking) }
+    }
 
     /// Handles a frame about tracking.
     func didReceive(_ frame: Frame, on stream: LinkStream) {

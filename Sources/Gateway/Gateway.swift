@@ -41,6 +41,7 @@ package final class Gateway {
     var heldByteCount = 0
 
     var waitSharing = WaitSharing()
+    let cachedKeyBudget = CachedKeys.Budget()
 
     private let seed: UInt64
     private(set) var topology: Topology
@@ -98,7 +99,7 @@ package final class Gateway {
         listLinks()
         haveLinksChanged = true
         coordination.forgetTerms()
-        ShardAccess(executor).invalidateSlots(openedSince: former.map, in: map)
+        ShardAccess(executor).invalidateSlots(movingSince: former.map, in: map)
         let hasNewOwners = !topology.hasSameOwners(as: former)
         for forwarder in forwarders.valuesByKey { forwarder.topologyDidChange(hasNewOwners: hasNewOwners) }
     }

@@ -98,7 +98,7 @@ import Testing
     @Test func `empties its cache when the owner is silent`() {
         let client = client(reading: "GET a")
         cluster.stopped = [2]
-        #expect(pushes(of: client, withinMilliseconds: 1500) == Self.flush)
+        #expect(pushes(of: client, withinMilliseconds: 1500) == Self.flush + ">2 $10 invalidate *1 $1 a".resp)
     }
 
     @Test func `hears of all shards with BCAST, but not of itself with NOLOOP`() {

@@ -2,7 +2,8 @@
 
 import pytest
 
-from gateways import TAGS, SharedCluster, is_error, multi
+from gateways import TAGS, Cluster, SharedCluster, is_error, multi, slot_of, start_member
+from nodes import wait_for_cluster
 
 pytestmark = pytest.mark.apus_only
 
@@ -66,3 +67,60 @@ def test_caching_keeps_errors_and_watches(cluster):
     for keys in ["{b}"], TAGS:
         assert wire.pipeline([("WATCH", *keys), *multi("CLIENT CACHING YES")])[-1] == ["OK"]
         assert not wire.pipeline([("WATCH", *keys), ("INCR", "{b}"), *multi("CLIENT CACHING YES", "GET {b}")])[-1]
+
+
+@pytest.mark.parametrize("mode", [[], ["BCAST"]])
+def test_many_changes_are_all_named(cluster, mode):
+    def null_count():
+        wire, keys = tracker(cluster, *mode), [f"{{b}}{number}" for number in range(6000)]
+        wire.call("MGET", *keys)
+        write(cluster, keys)
+        return read_names(wire, keys)
+
+    # On a busy machine, the owner can seem silent, which adds a null list.
+    assert any(null_count() == 0 for _ in range(5))
+
+
+@pytest.mark.parametrize("keys", [["{b}"], TAGS])
+@pytest.mark.parametrize("form", ["script", "queued script", "queued commands"])
+def test_noloop_tracks_a_key_that_is_read_after_its_change(cluster, keys, form):
+    wire = tracker(cluster, "NOLOOP")
+    source = "for _, key in ipairs(ARGV) do redis.call('INCR', key) redis.call('GET', key) end"
+    script, commands = ("EVAL", source, 0, *keys), [(name, key) for key in keys for name in ("INCR", "GET")]
+    for _ in range(2):
+        wire.pipeline({"script": [script], "queued script": multi(script), "queued commands": multi(*commands)}[form])
+    write(cluster, keys)
+    assert read_names(wire, keys) == 0
+
+
+@pytest.mark.parametrize("change", ["failover", "crash", "atomic move", "move key by key"])
+def test_the_keys_of_a_former_owner_are_named(cluster, change):
+    wire = tracker(cluster)
+    wire.pipeline([("GET", "{b}1"), ("SUNION", "{b}2", "{c}"), *multi("GET {b}3")])
+    cluster.change(change)
+    assert read_names(wire, ["{b}1", "{b}2", "{b}3"]) <= 1
+
+
+def test_a_cancelled_move_invalidates_the_reads_on_its_target(cluster):
+    cluster.open_slot("{b}", 1)
+    wire = tracker(cluster)
+    wire.call("GET", "{b}")
+    for node in cluster.primaries[:2]:
+        assert node.call("CLUSTER", "SETSLOT", slot_of("{b}"), "STABLE") == "OK"
+    write(cluster, ["{b}"])
+    assert wire.read() == [b"invalidate", [b"{b}"]]
+
+
+def test_bcast_covers_a_new_node_that_imports_its_first_slot(start):
+    cluster = Cluster([start_member(start) for _ in range(3)])
+    with cluster.connections:
+        early, new = tracker(cluster, "BCAST"), start_member(start)
+        for node in cluster.nodes:
+            node.meet(new)
+        wait_for_cluster([*cluster.nodes, new])
+        cluster.primaries.append(new)
+        cluster.open_slot("{b}", 3)
+        late = tracker(cluster, "BCAST")
+        write(cluster, ["{b}"])
+        assert late.read() == [b"invalidate", [b"{b}"]]
+        assert read_names(early, ["{b}"]) <= 1

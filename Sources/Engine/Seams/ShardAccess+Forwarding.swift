@@ -19,11 +19,13 @@ extension ShardAccess {
         (try? executor.scriptSlot.script(digest, as: .digest, in: executor.core.scripts)) != nil
     }
 
-    /// A key that a client knows to be missing may be created on the target of a move.
-    package func invalidateSlots(openedSince former: SlotMap, in map: SlotMap) {
+    /// A key that a client knows to be missing may be created on the target of a move, or on its source once the move
+    /// is cancelled.
+    package func invalidateSlots(movingSince former: SlotMap, in map: SlotMap) {
         guard executor.core.trackingTotals.keyCount > 0 else { return }
-        for slot in 0..<slotCount where map.migrationTarget(of: slot) != nil && former.migrationTarget(of: slot) == nil
-        {
+        for slot in 0..<slotCount {
+            let isOpened = map.migrationTarget(of: slot) != nil && former.migrationTarget(of: slot) == nil
+            guard isOpened || former.importSource(of: slot) != nil && !map.holds(slot) else { continue }
             let partition = partitions.partition(ofSlot: slot)
             executor.core.post(
                 .perform { executor in

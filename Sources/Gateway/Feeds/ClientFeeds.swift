@@ -44,7 +44,7 @@ final class ClientFeeds {
 
     func trackingDidChange() {
         guard let options = client.session.tracking else { return tracking.take()?.close() ?? () }
-        tracking = tracking ?? TrackingRelay()
+        tracking = tracking ?? TrackingRelay(client.gateway.cachedKeyBudget)
         tracking?.optionsDidChange(options)
         if options.options.contains(.broadcast) || options.targetNode != nil { holdOutput() }
     }

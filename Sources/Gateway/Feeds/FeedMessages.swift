@@ -95,10 +95,13 @@ enum RemoteTracking: Equatable {
 struct InvalidatedKeys: Equatable {
     static let all = InvalidatedKeys(keys: nil)
     /// A larger message says instead that all keys have changed.
-    private static let byteLimit = 16 << 20
+    private static let byteLimit = 1 << 30
 
     /// Nil stands for all keys.
     let keys: [[UInt8]]?
+
+    /// An estimate of the bytes that a stored name takes.
+    static func memory(of key: [UInt8]) -> Int { key.count + 64 }
 
     var encoded: [UInt8] {
         guard let keys, keys.reduce(0, { $0 + $1.count }) <= Self.byteLimit else { return [] }

@@ -2,7 +2,7 @@
 //
 // - An invalidation must not overtake the old value. So it waits for the replies of the client's present job.
 // - Whenever one may have been lost, the client is told that all keys have changed: at the end or the silence of a
-//   stream, and when a slot gets another owner.
+//   stream, and when a slot gets another owner. The names of its `CachedKeys` follow.
 
 internal import ApusCluster
 internal import ApusEngine
@@ -13,10 +13,16 @@ internal import ApusTransactions
 final class TrackingRelay {
     /// A job that takes longer lets the invalidations pass, and they are repeated after its replies.
     private static let holdMilliseconds: Int64 = 100
-    private static let heldLimit = 4096
+    /// More invalidations pass at once. They are not kept, so they count as lost after the replies.
+    private static let heldByteLimit = 16 << 20
     private static let retryMilliseconds: Int64 = 100
     /// While a shard cannot report its changes to a client with BCAST, the cache is emptied so often.
     private static let flushMilliseconds: Int64 = 1000
+
+    private enum Notice: Equatable {
+        case change(InvalidatedKeys)
+        case loss
+    }
 
     private struct Source {
         let stream: LinkStream
@@ -36,7 +42,11 @@ final class TrackingRelay {
     private var sources: [NodeID: Source] = [:]
     /// The stream to the node of the client's REDIRECT, if that is another one.
     private var target: Source?
-    private var held: [InvalidatedKeys] = []
+    /// The primaries without slots that could not be reached for BCAST.
+    private var unreached: Set<NodeID> = []
+    private let cached: CachedKeys
+    private var held: [Notice] = []
+    private var heldByteCount = 0
     /// So many of `held` have passed already.
     private var passedCount = 0
     private var heldSince: Int64?
@@ -46,17 +56,19 @@ final class TrackingRelay {
     private var lastFlush: (time: Int64, isEmpty: Bool) = (.min / 2, false)
     private var nextConnectTime: Int64 = 0
 
+    init(_ budget: CachedKeys.Budget) { cached = CachedKeys(budget) }
+
     var hasSources: Bool { !sources.isEmpty }
 
     // MARK: Events
 
     /// Lets the remote session of the client's ordinary stream track the requests that follow.
     func prepare(_ stream: LinkStream, _ tracking: Tracking) {
-        guard stream.link.version >= .third else { return add(.all) }
+        guard stream.link.version >= .third else { return noteLoss() }
         if sources[stream.node]?.stream !== stream,
             sources.updateValue(Source(stream: stream), forKey: stream.node) != nil
         {
-            add(.all)
+            noteLoss()
         }
         // A replica would repeat the changes of its primary.
         if !tracking.options.contains(.broadcast) || stream.link.leadsToPrimary {
@@ -64,9 +76,21 @@ final class TrackingRelay {
         }
     }
 
-    func add(_ keys: InvalidatedKeys) {
-        guard keys == .all || held.count >= Self.heldLimit else { return held.append(keys) }
-        (held, passedCount) = ([.all], 0)
+    func noteRead(of key: [UInt8], _ tracking: Tracking) {
+        if tracking.remembersKeys || tracking.prefixes.contains(where: { key.starts(with: $0) }) { cached.insert(key) }
+    }
+
+    func add(_ message: InvalidatedKeys) {
+        guard let keys = message.keys else { return holdOnce(.change(.all)) }
+        held.append(.change(message))
+        for key in keys { heldByteCount += InvalidatedKeys.memory(of: key) }
+    }
+
+    /// Notes that an invalidation may have been lost.
+    func noteLoss() { holdOnce(.loss) }
+
+    private func holdOnce(_ notice: Notice) {
+        if held.last == notice { passedCount = min(passedCount, held.count - 1) } else { held.append(notice) }
     }
 
     func didConfirm(_ stream: LinkStream) {
@@ -74,6 +98,7 @@ final class TrackingRelay {
             target?.unconfirmedCount -= 1
         } else {
             sources[stream.node]?.unconfirmedCount -= 1
+            if unreached.remove(stream.node) != nil { noteLoss() }
         }
     }
 
@@ -90,7 +115,8 @@ final class TrackingRelay {
     func awaits(_ member: SlotMap.Member, _ client: Forwarder) -> Bool {
         guard let tracking = client.session.tracking else { return false }
         if tracking.targetNode == member.id, target?.isWorking != true { return true }
-        return tracking.options.contains(.broadcast) && client.gateway.topology.isPrimary(member.id)
+        return tracking.options.contains(.broadcast)
+            && (member.primary == nil || client.gateway.topology.isPrimary(member.id))
             && sources[member.id]?.isWorking != true
     }
 
@@ -113,51 +139,73 @@ final class TrackingRelay {
             if !isStarting { noticeGaps(client) }
         }
         guard !held.isEmpty else { return }
-        if mayHaveOldValues {
+        let isFull = heldByteCount > Self.heldByteLimit
+        if mayHaveOldValues, !isFull {
             let due = (heldSince ?? now) + Self.holdMilliseconds
             heldSince = heldSince ?? now
             guard now >= due else { return client.wake(at: due) }
         }
-        let messages = held.dropFirst(mayHaveOldValues ? passedCount : 0)
-        if mayHaveOldValues { passedCount = held.count } else { (held, passedCount, heldSince) = ([], 0, nil) }
-        for message in messages { deliver(message, client, tracking) }
+        let notices = held.dropFirst(mayHaveOldValues ? passedCount : 0)
+        if !mayHaveOldValues || isFull { (held, heldByteCount, heldSince) = (mayHaveOldValues ? [.loss] : [], 0, nil) }
+        passedCount = held.count
+        func pass(_ message: InvalidatedKeys) {
+            if deliver(message, client, tracking), !mayHaveOldValues { cached.remove(message) }
+        }
+        for notice in notices {
+            switch notice {
+            case .change(let message): pass(message)
+            case .loss:
+                _ = deliver(.all, client, tracking)
+                if case let names = cached.all, !names.isEmpty { pass(InvalidatedKeys(keys: names)) }
+            }
+        }
     }
 
-    private func deliver(_ message: InvalidatedKeys, _ client: Forwarder, _ tracking: Tracking) {
+    /// Returns false if the target of REDIRECT cannot be reached.
+    private func deliver(_ message: InvalidatedKeys, _ client: Forwarder, _ tracking: Tracking) -> Bool {
         if message == .all {
             // Each shard reports a FLUSHALL. With BCAST, other connections may fill the cache.
             let isRepeated = lastFlush.isEmpty && client.gateway.now - lastFlush.time < Self.flushMilliseconds
-            guard !isRepeated || tracking.options.contains(.broadcast) else { return }
+            guard !isRepeated || tracking.options.contains(.broadcast) else { return true }
             lastFlush = (client.gateway.now, true)
         }
         guard tracking.targetNode != nil else {
-            return client.gateway.executor.tracker.push(invalidated: message.keys, for: client.session)
+            client.gateway.executor.tracker.push(invalidated: message.keys, for: client.session)
+            return true
         }
         guard let stream = target?.stream, stream.isOpen, !stream.link.isSilent, !stream.isBackedUp else {
             hasGap = true
-            return client.wake(at: client.gateway.now + Self.retryMilliseconds)
+            client.wake(at: client.gateway.now + Self.retryMilliseconds)
+            return false
         }
         stream.send(.invalidate, message.encoded)
+        return true
     }
 
     private func noticeLosses() {
         for (node, source) in sources where !source.stream.isOpen || source.stream.link.isSilent != source.wasSilent {
-            if !source.wasSilent, source.tracking != .off { add(.all) }
+            if !source.wasSilent, source.tracking != .off { noteLoss() }
             if source.stream.isOpen { sources[node]?.wasSilent.toggle() } else { sources[node] = nil }
         }
     }
 
     private func noticeGaps(_ client: Forwarder) {
         let gateway = client.gateway
-        guard gateway.topology.map.members.contains(where: { awaits($0, client) }) else {
+        let missing = gateway.topology.map.members.filter { awaits($0, client) }
+        if !missing.isEmpty {
+            nextConnectTime = min(nextConnectTime, gateway.now + Self.retryMilliseconds)
+            client.wake(at: nextConnectTime)
+        }
+        // A primary without slots is no gap, because a dead one stays a member after its failover.
+        let targetNode = client.session.tracking?.targetNode
+        guard missing.contains(where: { gateway.topology.isPrimary($0.id) || $0.id == targetNode }) else {
+            for member in missing where gateway.link(to: member).hasFailed { unreached.insert(member.id) }
             guard exchange(&hasGap, with: false) else { return }
             lastFlush.isEmpty = false
-            return add(.all)
+            return noteLoss()
         }
         hasGap = true
-        if gateway.now - lastFlush.time >= Self.flushMilliseconds { add(.all) }
-        nextConnectTime = min(nextConnectTime, gateway.now + Self.retryMilliseconds)
-        client.wake(at: nextConnectTime)
+        if gateway.now - lastFlush.time >= Self.flushMilliseconds { noteLoss() }
     }
 
     // MARK: Streams without reads
@@ -166,9 +214,10 @@ final class TrackingRelay {
         let topology = client.gateway.topology
         nextConnectTime = .max
         if tracking.options.contains(.broadcast) {
-            for node in sources.keys where !topology.isPrimary(node) { sources[node]?.adopt(.off) }
-            for shard in topology.shards {
-                guard let stream = client.stream(to: shard.primary), stream.link.version >= .third else { continue }
+            for (node, source) in sources where !source.stream.link.leadsToPrimary { sources[node]?.adopt(.off) }
+            // A primary without slots has the keys that it imports.
+            for member in topology.map.members where member.primary == nil || topology.isPrimary(member.id) {
+                guard let stream = client.stream(to: member.index), stream.link.version >= .third else { continue }
                 if !stream.hasProfile { stream.prepare() }
                 prepare(stream, tracking)
             }

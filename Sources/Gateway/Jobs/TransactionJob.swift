@@ -67,6 +67,9 @@ final class TransactionJob: GatewayJob {
     static func make(_ plan: ExecutionPlan, for transaction: Transaction, _ client: Forwarder) -> any GatewayJob {
         if case .refuse(let error) = plan { return FixedReply(error: error) }
         guard !client.watches.areBroken(client.gateway.topology) else { return FixedReply { $0.nullArray() } }
+        if client.session.cachesKeys {
+            for queued in transaction.queued { client.noteCachedKeys(of: queued.command, queued.arguments.arguments) }
+        }
         switch plan {
         case .forward: return TransactionJob(transaction, client)
         case .readRound: return SnapshotJob(transaction, client)

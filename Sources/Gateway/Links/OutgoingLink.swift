@@ -96,7 +96,10 @@ final class OutgoingLink {
     var takesRequests: Bool {
         isOpen && !isSilent && !isProbed && (retiringTickCount == 0 || retiringTickCount % 10 != 1)
     }
-    var leadsToPrimary: Bool { gateway.topology.isPrimary(node) }
+    /// Also true for a primary without slots, which may import keys.
+    var leadsToPrimary: Bool {
+        gateway.topology.isPrimary(node) || gateway.topology.map.members.contains { $0.id == node && $0.primary == nil }
+    }
     /// The age of the present attempt to connect.
     var openingMilliseconds: Int64? { if case .opening(_, let since) = state { gateway.now - since } else { nil } }
     /// Whether waiting for the link is useless.

@@ -75,6 +75,7 @@ struct RunFinder {
             let request = reader.next(), add(request, to: &waits), waits.readCount <= Self.greatestReadCount
         {
             layout.add(request.command, request.arguments)
+            client.noteCachedKeys(of: request.command, request.arguments)
             ends.append(request.end)
             if shard.isMonitored {
                 shown.append(Statement(request.command, OwnedArguments(copying: request.arguments), in: 0))

@@ -46,7 +46,7 @@ final class StreamTransport: TransactionTransport {
         else {
             return LinkFailure(link.problem, isFinal: link.isRefused)
         }
-        if hasOwnStreams { client.feeds?.tracking?.add(.all) }
+        if hasOwnStreams { client.feeds?.tracking?.noteLoss() }
         streams.removeAll { $0.node == node }
         streams.append(stream)
         return nil
