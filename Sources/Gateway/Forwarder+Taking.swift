@@ -85,7 +85,7 @@ extension Forwarder {
             guard !isUndone, plan == .transaction(.interactive), let crossing = job as? CrossShardJob else {
                 return begin(job, for: first)
             }
-            return begin(UntriedScriptJob(crossing, for: first, transaction, self), for: first)
+            return begin(UntriedScriptJob(crossing, for: first, transaction), for: first)
         }
 
         let batch = gateway.takeBatch()

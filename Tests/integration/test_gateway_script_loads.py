@@ -5,7 +5,7 @@ import pytest
 from gateways import SharedCluster, counter, fields, is_error
 from wire import command
 
-pytestmark = pytest.mark.apus_only
+pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 
 
 @pytest.fixture(scope="module")
@@ -36,7 +36,7 @@ def test_statements_leave_the_replies_errors_and_keys_of_redis(wire, start):
         f"{add} redis.pcall('MSET', '{{a}}', 7, '{{b}}') redis.call('MSETNX', '{{a}}', 7, '{{b}}', 8)",
         f"{add} redis.call('SET', '{{c}}', 5, 'PXAT', 1) {add}",
         f"{add} redis.call('SELECT', 2) {add} redis.setresp(3) {add} return redis.call('GET', '{{b}}')",
-        f"local run = redis.call run = function(k) redis.call('SET', k, redis.call('INCR', k) * 2) end {add} run('{{c}}')",
+        f"local f = redis.call f = function(k) redis.call('SET', k, redis.call('INCR', k) * 2) end {add} f('{{c}}')",
         "redis.call('SET', '{c}', ('x'):rep(1e6)) redis.call('RENAME', '{c}', '{b}') redis.call('STRLEN', '{b}')",
     ]
 
@@ -57,7 +57,6 @@ def test_dropped_reads_of_a_large_value_take_no_memory(cluster, wire):
     assert cluster.primaries[1].peak_megabytes() - before < 50
 
 
-@pytest.mark.not_in_sample
 def test_a_script_clears_a_large_cache(wire):
     for first in range(0, 30_000, 1000):
         wire.call("MSET", "kept", 1, *(word for n in range(first, first + 1000) for word in (f"page:{n}", n)))
@@ -73,7 +72,6 @@ def burst(cluster, source, count):
     return [client.read() for client in clients]
 
 
-@pytest.mark.not_in_sample
 def test_the_lua_states_of_many_scripts_evict_no_key(cluster, wire):
     entry = cluster.primaries[2]
     source = """local rows = {} for i = 1, 2000 do rows[i] = ('x'):rep(1000) .. i end
@@ -87,7 +85,6 @@ def test_the_lua_states_of_many_scripts_evict_no_key(cluster, wire):
         assert wire.pipeline([("SET", "{a}0", 1), ("DBSIZE",)]) == ["OK", 1000]
 
 
-@pytest.mark.not_in_sample
 def test_in_overload_some_scripts_complete_and_the_others_change_nothing(cluster, wire):
     cluster.configure("gateway-timeout", 3000)
 

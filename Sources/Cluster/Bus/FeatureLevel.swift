@@ -38,12 +38,14 @@ public enum ClusterFeature: Sendable {
     case batchedCalls
     /// The node sends its scripts to a gateway that lacks them.
     case scriptSearch
+    /// The node can look for the entries of XREAD and XREADGROUP without reading them.
+    case streamPeeks
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
-        case .pipelineRuns, .batchedCalls, .scriptSearch: .apus13
+        case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks: .apus13
         }
     }
 }

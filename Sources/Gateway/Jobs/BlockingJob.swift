@@ -170,7 +170,7 @@ final class BlockingJob: GatewayJob {
         }
         groups += done
         if command.routing == .allReady, groups.count > 1, streamRead == nil, replies.isEmpty,
-            client.gateway.settings.consistency == .strict, topology.map.supports(.pipelineRuns)
+            client.gateway.settings.consistency == .strict, topology.map.supports(.streamPeeks)
         {
             streamRead = AtomicStreamRead(command, words, layout, expectsEntries: !client.isIdleConsumer)
         }

@@ -52,6 +52,7 @@ final class CachingJob: GatewayJob {
     }
 
     var isPreparing: Bool { others.isPreparing }
+    var isWorking: Bool { others.isWorking }
 
     func end(_ client: Forwarder) { others.end(client) }
 }

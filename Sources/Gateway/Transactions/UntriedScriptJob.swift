@@ -11,7 +11,7 @@ final class UntriedScriptJob: GatewayJob {
     private let makeForwardedJob: (Forwarder) -> any GatewayJob
 
     /// - Parameter transaction: the commands of `request`, if that is an EXEC.
-    init(_ crossing: CrossShardJob, for request: ParsedRequest, _ transaction: Transaction?, _ client: Forwarder) {
+    init(_ crossing: CrossShardJob, for request: ParsedRequest, _ transaction: Transaction?) {
         crossing.allowReturnToShard()
         job = crossing
         if let transaction {
