@@ -1,6 +1,7 @@
 // Stores the values of redis.conf, most of them in fields that the server reads directly.
 
 public import ApusCluster
+public import ApusProtocol
 
 /// The current values. Since this is a value type, a change is prepared on a copy and takes effect completely or not at
 /// all.
@@ -70,6 +71,7 @@ public struct Configuration: Sendable {
     public var clientOutputBufferLimits = OutputBufferLimits()
     public var maxMemory = 0
     public var maxMemoryPolicy = MaxMemoryPolicy.noEviction
+    public var protectedDatabases = DatabaseRanges()
     public var maxMemorySamples = 5
     public var maxMemoryEvictionTenacity = 10
     public var maxMemoryClients = MemoryOrPercent.bytes(0)
@@ -150,6 +152,8 @@ public struct Configuration: Sendable {
     public var isClusterEnabled = false
     /// Nil if the directive is not set (`DatabaseCounts`).
     public var clusterDatabases: Int?
+    /// The first placement of a new cluster. Afterwards, the data decide.
+    public var singleShardDatabases = DatabaseRanges()
     public var clusterConfigFile = "nodes.conf"
     public var clusterNodeTimeoutMilliseconds = 15_000
     /// The port of the cluster bus; 0 means `port` + 10000, or `tls.port` + 10000 with `tls-cluster`.

@@ -1,6 +1,8 @@
 // How many databases a node has. Without `cluster-databases`, the ordinary port of a cluster has one, as in Redis
 // Cluster, and the gateway has 16, as one server.
 
+internal import ApusProtocol
+
 public struct DatabaseCounts: Sendable {
     public static let ofGateway = 16
 
@@ -39,4 +41,30 @@ extension Kind where Value == Int? {
             number.validValues
         )
     }
+}
+
+extension Kind where Value == DatabaseRanges {
+    static func databases(in range: Range<Int>) -> Kind {
+        Kind(
+            several: { (arguments, _) throws(Refusal) in
+                guard let list = DatabaseRanges(parsing: Array(arguments.joined(separator: [UInt8(ascii: " ")]))) else {
+                    throw Refusal("argument must be numbers or ranges of databases, such as 1 8-15")
+                }
+                guard list.ranges.allSatisfy({ range.contains($0.lowerBound) && range.contains($0.upperBound) }) else {
+                    throw Refusal("each database must be between \(range.lowerBound) and \(range.upperBound - 1)")
+                }
+                return list
+            },
+            show: { Array($0.description.utf8) },
+            lines: { value, standard in
+                let words = value.isEmpty ? [""] : value.description.split(separator: " ").map(String.init)
+                return [Directive.Line(text: spelled(words), isDefault: value == standard)]
+            }
+        )
+        .accepting("numbers and ranges")
+    }
+}
+
+extension Directive {
+    public static let placementName = "single-shard-databases"
 }

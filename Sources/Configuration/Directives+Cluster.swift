@@ -1,5 +1,7 @@
 // Declares the directives of cluster mode.
 
+internal import ApusProtocol
+
 private let int32 = 0...Int(Int32.max)
 private let ports = 0...65535
 
@@ -98,6 +100,8 @@ extension Directive {
         .ignored("cluster-config-save-behavior", .word("sync", "best-effort"), "sync"),
         Directive("cluster-databases", \.clusterDatabases, .databaseCount, .immutable)
             .meaning("The number of databases in cluster mode. If it is not set, the gateway has 16."),
+        Directive(Directive.placementName, \.singleShardDatabases, .databases(in: Placement.possibleDatabases))
+            .meaning("The databases of which each is whole on one shard. In a file, it applies only to a new cluster."),
         Directive("cluster-slot-migration-log-max-len", \.slotMigrationLogLength, .integer(0...Int.max))
             .meaning("The number of finished migrations that CLUSTER GETSLOTMIGRATIONS shows."),
         Directive("slot-migration-bandwidth", \.slotMigrationBytesPerSecond, .memory(0...Int.max))

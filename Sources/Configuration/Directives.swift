@@ -135,6 +135,8 @@ extension Directive {
             .meaning("The memory above which keys are evicted or writes are refused; 0 means no limit."),
         Directive("maxmemory-policy", \.maxMemoryPolicy, .choice)
             .meaning("Which keys are evicted at `maxmemory`; `noeviction` refuses writes instead."),
+        Directive("noeviction-databases", \.protectedDatabases, .databases(in: 0..<1 << 31))
+            .meaning("The databases whose keys are never evicted, under any policy."),
         Directive("maxmemory-samples", \.maxMemorySamples, .integer(1...Int(Int32.max)))
             .meaning("The number of keys that are compared for each eviction; more is more exact and slower."),
         Directive("maxmemory-eviction-tenacity", \.maxMemoryEvictionTenacity, .integer(0...100))

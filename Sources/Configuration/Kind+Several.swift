@@ -206,7 +206,7 @@ extension Kind where Value == PrimaryAddress? {
 }
 
 /// Returns `arguments` as in a line of the file, with quotes only if necessary.
-private func spelled(_ arguments: [String]) -> [UInt8] {
+func spelled(_ arguments: [String]) -> [UInt8] {
     let spelled = arguments.map { argument in
         let bytes = Array(argument.utf8)
         return splitArguments(bytes) == [bytes] ? bytes : quoted(bytes)

@@ -6,6 +6,7 @@
 
 public import ApusCluster
 public import ApusKeyspace
+internal import ApusProtocol
 internal import Synchronization
 
 /// A pause of commands.
@@ -45,6 +46,8 @@ public enum PauseReason: Hashable, Sendable {
 public struct Conditions: Sendable {
     /// The owner of each slot; nil if the node is not in a cluster.
     public var slotMap: SlotMap?
+    /// That of the data of this node.
+    var placement = Placement.spread
     public var pauses: [PauseReason: Pause] = [:]
     /// The clients that have sent MONITOR.
     public var monitors: [(address: SessionAddress, view: StatisticsView)] = []

@@ -8,6 +8,7 @@ extension Keyspace {
     public func apply(_ configuration: Configuration) {
         accessRecord = AccessRecord(configuration)
         evictionPolicy = EvictionPolicy(configuration)
+        protectedDatabases = configuration.protectedDatabases
         lazyFreeing = LazyFreeing(configuration)
         let aloneByteCount = limits.listAloneByteCount
         limits = ValueLimits(configuration)

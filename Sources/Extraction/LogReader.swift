@@ -77,6 +77,8 @@ struct LogReader {
                 if let mark = Mark(words[1]) {
                     guard mark.time <= end else { return false }
                     try visit(.time(mark.time))
+                } else if PlacementRule(record: words[1]) != nil {
+                    try visit(.command(words))
                 } else if let record = try Record(words[1], in: name) {
                     if held == nil { try visit(.record(record)) } else { held?.append(record) }
                 }

@@ -101,8 +101,10 @@ final class ScratchNode {
     ) -> Int {
         withKeys { [storage = node.storage] call in
             var (keyCount, hasAll) = (0, slots.count == slotCount)
-            storage.dump(call, hasDefinitions: hasDefinitions, to: output) { entry in
-                let isChosen = entry.expiry ?? .max >= wallTime && (hasAll || slots.contains(hashSlot(of: entry.key)))
+            storage.dump(call, hasDefinitions: hasDefinitions, to: output) { entry, database in
+                let isChosen =
+                    entry.expiry ?? .max >= wallTime
+                    && (hasAll || slots.contains(call.executor.placement.slot(of: entry.key, in: database)))
                 if isChosen { keyCount += 1 }
                 return isChosen
             }

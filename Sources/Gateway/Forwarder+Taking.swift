@@ -28,6 +28,12 @@ extension Forwarder {
             return (0, .postponed(.busy))
         }
         hasPublished = false
+        if session.database != 0, !executor.isStalled, var pipeline = ShardPipeline(input, of: self),
+            let count = pipeline.begin()
+        {
+            executor.forgetLastRun()
+            return (count, .suspended)
+        }
         // With a write quorum, the executor must not run a command on its fast path, where it does not ask the router.
         if !executor.isStalled, expectsForwarding || ShardAccess(executor).hasWriteQuorum,
             let count = take(input, isAdmitted: false)
@@ -40,6 +46,11 @@ extension Forwarder {
         if consumed > 0 { missingScripts.noteAnswers() }
         if executor.hasRecordedInRun { noteOwnWrite() }
         guard case .elsewhere = interruption else { return (consumed, interruption) }
+        if session.database != 0, !router.isUndone,
+            var pipeline = ShardPipeline(input[consumed..<input.count], of: self), let count = pipeline.begin()
+        {
+            return (consumed + count, .suspended)
+        }
         guard let count = take(input[consumed..<input.count], isAdmitted: true) else { return (input.count, .closes) }
         return (consumed + count, .suspended)
     }
@@ -72,7 +83,7 @@ extension Forwarder {
         if let refusal = Gateway.refusal(under: gateway.topology.map) { plan = .refuse(error: refusal) }
         if runs.takeContention() { avoidKeys(of: first) }
         var runOffset: Int?
-        if first.end < input.count, plan.fitsBatch || plan == .transaction(.declared),
+        if first.end < input.count, facts.databaseSlot == nil, plan.fitsBatch || plan == .transaction(.declared),
             let finder = RunFinder(input, of: self, isTransactionNext: !plan.fitsBatch)
         {
             runOffset = finder.firstOffset(amongCommands: BatchLimit.greatestCount)
@@ -88,7 +99,7 @@ extension Forwarder {
             return begin(UntriedScriptJob(crossing, for: first, transaction), for: first)
         }
 
-        let batch = gateway.takeBatch()
+        let batch = gateway.takeBatch(in: session.database)
         batch.kind = .pipeline
         var request = first
         while true {
@@ -125,7 +136,7 @@ extension Forwarder {
     private func avoidKeys(of request: ParsedRequest) {
         let partitions = ShardAccess(gateway.executor).partitions
         request.command.forEachKey(in: request.arguments) {
-            gateway.runObstacles.avoid(key: partitions.key(request.arguments[$0]).hash, at: gateway.now)
+            gateway.runObstacles.avoid(key: partitions.hash(of: request.arguments[$0]), at: gateway.now)
         }
     }
 
@@ -182,11 +193,14 @@ struct BatchLimit {
     private static let replyByteCount = 1 << 20
 
     private var limit = 32
+    /// The limit for a `ShardPipeline`, whose replies leave as they arrive.
+    private(set) var wholeCount = 1 << 15
 
     func allowsMore(after count: Int, byteCount: Int) -> Bool { count < limit && byteCount < Self.requestByteCount }
 
     mutating func noteReplies(count: Int, byteCount: Int) {
         let fitting = count * Self.replyByteCount / max(1, byteCount)
+        wholeCount = max(1, min(16 * fitting, 1 << 15))
         limit = max(1, min(fitting, max(limit, 2 * count), Self.greatestCount))
     }
 }

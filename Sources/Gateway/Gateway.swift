@@ -3,6 +3,7 @@
 // docs/internals/gateway.md describes the whole.
 
 package import ApusCluster
+package import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
 internal import ApusLink
@@ -117,7 +118,22 @@ package final class Gateway {
         for client: Session,
         then completion: @escaping ([UInt8]) -> Void
     ) {
-        begin(for: client) { ScatterJob(audience, Request(words: words).encoded, $0, completion) }
+        begin(for: client) {
+            ScatterJob($0, completion) { _ in
+                Broadcast(Request(words: words).encoded, to: audience == .shards ? .shards : .members, .concatenation)
+            }
+        }
+    }
+
+    /// Runs a command as a transaction across shards, in the name of a client of any port.
+    package func transact(
+        _ command: Command,
+        _ words: [[UInt8]],
+        for client: Session,
+        then completion: @escaping ([UInt8]) -> Void
+    ) {
+        if let refusal = Self.refusal(under: topology.map) { return completion(Array("-\(refusal)\r\n".utf8)) }
+        begin(for: client) { ScatterJob($0, completion) { CrossShardJob(command, OwnedArguments(words), $0) } }
     }
 
     /// Whether all members can answer `gather`, and track keys.
@@ -234,6 +250,11 @@ package final class Gateway {
 
     // MARK: Clients
 
+    /// The size up to which the input of a client or a remote session should be filled before it runs.
+    package func wantedInputByteCount(in database: Int) -> Int {
+        topology.placement.slot(ofDatabase: database) == nil ? 0 : ShardPipeline.greatestByteCount
+    }
+
     package func makeForwarder(for session: Session) -> Forwarder {
         let forwarder = Forwarder(session, self)
         session.router = forwarder.router
@@ -253,9 +274,10 @@ package final class Gateway {
     func setTimer(_ timer: Forwarder.Timer) { timers.insert(timer) }
     func removeTimer(at index: Int) { timers.remove(at: index) }
 
-    func takeBatch() -> Batch {
+    func takeBatch(in database: Int) -> Batch {
         let batch = spareBatches.popLast() ?? Batch()
         batch.begin(with: topology, at: now)
+        (batch.plan.database, batch.plan.placement, batch.plan.leavesWhole) = (database, topology.placement, false)
         batch.plan.isStrict = settings.consistency == .strict
         return batch
     }

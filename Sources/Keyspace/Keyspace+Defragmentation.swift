@@ -159,7 +159,7 @@ extension Keyspace {
     private func continuePass(_ pass: inout Defragmentation, _ budget: inout Int) {
         var unfinished = pass.unfinished.removeLast()
         let isDone = unfinished.key.withBytes { bytes in
-            let key = key(bytes)
+            let key = key(bytes, in: unfinished.database)
             let table = self[unfinished.database][key.slot].find(bytes, hash: key.hash, in: environment)
             guard let entry = table?.entry, entry.type != .string, !entry.isCold, entry.aggregate.gradualCopy == nil
             else {

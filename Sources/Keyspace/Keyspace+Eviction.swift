@@ -52,7 +52,8 @@ extension Keyspace {
             sampleKeys(policy)
             guard !evictionPool.isEmpty else { return false }  // No key may be evicted now (`isEligible`).
             while let candidate = evictionPool.popBest() {
-                guard let place = place(of: candidate), isEligible(place.entry, policy),
+                guard !protectedDatabases.contains(candidate.database), let place = place(of: candidate),
+                    isEligible(place.entry, policy),
                     policy.order == .random || priority(of: place.entry, policy) >= candidate.priority
                 else { continue }  // The candidate was removed, changed or used since it was sampled.
                 evict(at: place, slot: candidate.slot, in: candidate.database)
@@ -68,8 +69,8 @@ extension Keyspace {
     private func hasCandidates(_ policy: EvictionPolicy) -> Bool {
         var start = 0
         while let database = firstDatabase(from: start, isVolatileOnly: policy.isVolatileOnly) {
-            if self[database].keyCount > 0 { return true }
-            start = database + 1  // All its keys are hidden.
+            if self[database].keyCount > 0, !protectedDatabases.contains(database) { return true }
+            start = database + 1  // All its keys are hidden or protected.
         }
         return false
     }
@@ -113,6 +114,7 @@ extension Keyspace {
     private func nextSlot(_ policy: EvictionPolicy) -> Int? {
         let database = evictionPosition.database
         if policy.isVolatileOnly, self[database].volatileCount == 0 { return nil }
+        guard !protectedDatabases.contains(database) else { return nil }
         var start = evictionPosition.slot
         while let slot = self[database].slotWithKeys(from: start) {
             if !policy.isVolatileOnly || self[database][slot].volatileCount > 0 {

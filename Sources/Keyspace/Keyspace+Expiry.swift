@@ -29,7 +29,7 @@ extension Keyspace {
     func keepsExpired(at place: Table.EntryPosition, _ key: Key, in database: Int, writing: Bool) -> Bool {
         switch lazyExpiry {
         case .ignore: return true
-        case _ where outlivesExpiry(place.entry): return true
+        case _ where outlivesExpiry(place.entry, in: DatabaseMask(database)): return true
         case .hide where !writing: return false
         case .remove, .hide:
             expire(at: place, slot: key.slot, in: database, shrinking: true)

@@ -144,7 +144,7 @@ extension Keyspace {
                 if budget > 0 { self[database].fieldSweepPause = now..<now + list.sweepPause }
                 return
             }
-            let key = self.key(list[place].field)
+            let key = self.key(list[place].field, in: database)
             // If the key itself has expired, `find` removes and unlists it.
             guard let entry = find(key, in: database, writing: true)?.entry else { continue }
             if isPinned(entry) {

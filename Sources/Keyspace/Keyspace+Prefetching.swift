@@ -19,7 +19,7 @@ extension Keyspace {
     private func prepareInAnyTable(_ keys: KeyBatch, in database: Int) {
         let (locator, base, count) = unsafe (locator, keys.base, keys.count)
         for index in 0..<count {
-            let key = unsafe locator.key(base[index].bytes)
+            let key = unsafe locator.key(base[index].bytes, in: database)
             unsafe (base[index].hash, base[index].slot) = (key.hash, key.slot)
             self[database][key.slot].prefetchBucket(key.hash)
         }

@@ -81,6 +81,8 @@ public final class Keyspace {
     /// The hidden slots that may have hashes with expiring fields. `reveal` adds these hashes to `volatileHashes`.
     var slotsWithUnlistedHashes: Set<Int> = []
 
+    /// The databases whose keys are never evicted.
+    public var protectedDatabases = DatabaseRanges()
     /// The policy for evicting keys when memory is short. Nil: no key is evicted.
     public var evictionPolicy: EvictionPolicy? {
         didSet { if evictionPolicy != oldValue { evictionPool.removeAll() } }
@@ -122,7 +124,7 @@ public final class Keyspace {
     /// - Parameter usesHashSlots: whether each hash slot has its own table, as in a cluster.
     public convenience init(databaseCount: Int, usesHashSlots: Bool = false, seed: UInt64) {
         let tables = TableArray(databaseCount: databaseCount, slotCount: usesHashSlots ? slotCount : 1)
-        let locator = KeyLocator(seed: seed, slotMask: tables.slotMask, usesHashSlots: usesHashSlots)
+        let locator = KeyLocator(seed: seed, tables, usesHashSlots: usesHashSlots)
         self.init(
             partition: 0,
             of: 1,
@@ -233,7 +235,7 @@ public final class Keyspace {
 
     /// Computes the hash and the slot of `bytes`.
     @inline(__always)
-    public func key(_ bytes: Bytes) -> Key { locator.key(bytes) }
+    public func key(_ bytes: Bytes, in database: Int = 0) -> Key { locator.key(bytes, in: database) }
 
     /// Whether each hash slot has its own table.
     var usesHashSlots: Bool { locator.usesHashSlots }

@@ -1,5 +1,6 @@
 // Keys that must neither expire nor be evicted, because a transaction across shards has reserved them.
 
+public import ApusProtocol
 internal import Synchronization
 
 /// The pinned keys of a node, by their hashes. If two keys share a hash, one of them stays a moment longer.
@@ -16,6 +17,7 @@ internal import Synchronization
     private let hasKeys = Atomic<Bool>(false)
     private let unlistedCount = Atomic<Int>(0)
     fileprivate let firstDelayedExpiry = Atomic<Int64>(.max)
+    fileprivate let delayedDatabases = Atomic<UInt64>(0)
 
     public init() { for index in 0..<Self.filterCellCount { unsafe (filter + index).initialize(to: Atomic(0)) } }
 
@@ -39,8 +41,11 @@ internal import Synchronization
     /// Whether a key is certainly neither pinned nor withheld for another reason. Its partition must be locked.
     public func isFree(_ hash: UInt64) -> Bool { unlistedCount.load(ordering: .acquiring) == 0 && !mayContain(hash) }
 
-    /// Keeps all keys whose expiry is not before `time`, but lets them be evicted. Nil ends this.
-    public func delayExpiry(from time: Int64?) { firstDelayedExpiry.store(time ?? .max, ordering: .releasing) }
+    /// Keeps the keys of some databases whose expiry is not before `time`, but lets them be evicted. Nil ends this.
+    public func delayExpiry(from time: Int64?, in databases: DatabaseMask = .all) {
+        delayedDatabases.store(databases.rawValue, ordering: .releasing)
+        firstDelayedExpiry.store(time ?? .max, ordering: .releasing)
+    }
 
     fileprivate func contains(_ hash: @autoclosure () -> UInt64) -> Bool {
         guard hasKeys.load(ordering: .acquiring) else { return false }
@@ -58,7 +63,10 @@ internal import Synchronization
 extension Keyspace {
     func isPinned(_ entry: Entry) -> Bool { pinnedKeys?.contains(environment.hasher.hash(of: entry.key)) == true }
 
-    func outlivesExpiry(_ entry: Entry) -> Bool {
-        isPinned(entry) || entry.expiryTime >= pinnedKeys?.firstDelayedExpiry.load(ordering: .acquiring) ?? .max
+    func outlivesExpiry(_ entry: Entry, in databases: DatabaseMask = .all) -> Bool {
+        guard let pinnedKeys else { return false }
+        return isPinned(entry)
+            || entry.expiryTime >= pinnedKeys.firstDelayedExpiry.load(ordering: .acquiring)
+                && pinnedKeys.delayedDatabases.load(ordering: .acquiring) & databases.rawValue != 0
     }
 }

@@ -4,6 +4,7 @@ internal import ApusArchiver
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
 internal import ApusTransactions
@@ -41,6 +42,9 @@ extension NodeReading {
             (.openBus, isBusOpenToClients),
             (.failingArchive, archive?.isFailing == true),
             (.archiveGap, archive?.hasNewGap == true),
+            (.contendedKeys, core.isClusterEnabled && !core.transactions.contendedKeys(at: now).isEmpty),
+            (.misplacedKeys, node.placement.hasMisplacedKeys),
+            (.outdatedPlacement, conditions.slotMap?.placementRule.map(contradictsDirective) == true),
         ]
         return claims.filter(\.1).map(\.0)
     }
@@ -60,12 +64,20 @@ extension NodeReading {
         return node.users.withLock { $0.all.contains { !$0.isOpen } }
     }
 
+    /// A file without the directive contradicts no rule.
+    private func contradictsDirective(_ rule: PlacementRule) -> Bool {
+        let wanted = node.configuration.withLock { $0.singleShardDatabases }
+        return !wanted.isEmpty && wanted.mask != rule.placement.databases
+    }
+
     private var isOutOfMemory: Bool {
         let limit = Int(clamping: configuration.maxMemory)
         guard FindingKind.isMemoryFull(roomBytes: core.memory.roomAfterCooling, limitBytes: limit) else { return false }
         let policy = configuration.maxMemoryPolicy
         let evictsAnyKey = policy.rawValue.hasPrefix("allkeys")
         return policy == .noEviction
-            || partitions.databases.values.allSatisfy { (evictsAnyKey ? $0.keyCount : $0.volatileCount) == 0 }
+            || partitions.databases.allSatisfy {
+                configuration.protectedDatabases.contains($0) || (evictsAnyKey ? $1.keyCount : $1.volatileCount) == 0
+            }
     }
 }

@@ -50,6 +50,8 @@ enum ConfigCommands {
             name.withBytes { call.reply.bulk($0) }
             if call.executor.isRouted, name.withBytes({ $0.isWord("databases") || $0.isWord("cluster-databases") }) {
                 call.reply.bulk(Int64(call.selectableDatabaseCount))
+            } else if let map = call.executor.slotMap, name.withBytes({ $0.isWord(Directive.placementName) }) {
+                call.reply.bulk(DatabaseRanges(map.placement.databases).description)
             } else {
                 value.withBytes { call.reply.bulk($0) }
             }
@@ -71,6 +73,7 @@ enum ConfigCommands {
         secrets: .values(from: 2) { Directive.named($0.text.lowercased())?.traits.contains(.sensitive) ?? false }
     ) { call throws(CommandError) in
         guard call.arguments.count % 2 == 0 else { throw .syntax }
+        guard try !PlacementCommands.change(call.arguments, for: call) else { return }
         let pairs = (1..<call.arguments.count / 2).map {
             (name: call.arguments[2 * $0].array, value: call.arguments[2 * $0 + 1].array)
         }

@@ -22,7 +22,7 @@ package protocol StorageHost: AnyObject, Sendable {
     /// Gets all changes while a slot migration is running.
     func recordForMigrations(_ effects: Effects)
     /// As in `ChangeRecorder`.
-    func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)?
+    func movingKeys(ofSpanning command: Bytes, in database: Int) -> [KeyName]
     /// Returns a session without a connection, for the commands of the append-only file.
     func makeReplaySession() -> Session
     /// A command of the append-only file has failed. The error is still in the executor's reply.

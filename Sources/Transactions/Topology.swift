@@ -1,7 +1,8 @@
 // The shards of one slot map, as the gateway needs them.
 
 public import ApusCluster
-internal import ApusProtocol
+internal import ApusEngine
+public import ApusProtocol
 
 public final class Topology {
     public struct Shard {
@@ -36,11 +37,29 @@ public final class Topology {
     /// The id of the node that owns a slot.
     public func owner(of slot: Int) -> NodeID? { map.owner(of: slot).flatMap(map.member)?.id }
 
+    public var placement: Placement { map.placement }
+
+    /// The slot for a command on data that names no key.
+    public func homeSlot(in database: Int) -> Int { placement.slot(ofDatabase: database) ?? homeSlot }
+
+    /// Returns the shards that may have keys of some databases.
+    ///
+    /// - Parameter departures: see `RetryHints`.
+    func shards(with databases: DatabaseMask, _ departures: [KeyName: NodeID]) -> [Shard] {
+        guard let (database, slot) = placement.singleShard(among: databases), let owner = map.owner(of: slot) else {
+            return shards
+        }
+        guard let target = departures[KeyName(anyIn: database)].flatMap(map.index) else {
+            return [Shard(primary: owner, firstSlot: slot, slots: SlotDigest(databaseSlot: slot))]
+        }
+        return shards.contains { $0.primary == target } ? shards : shards + [Shard(primary: target, firstSlot: slot)]
+    }
+
     public func isPrimary(_ node: NodeID) -> Bool { primaries.contains(node) }
 
     /// Whether the same nodes serve the same slots.
     public func hasSameOwners(as other: Topology) -> Bool {
-        map.health == other.map.health
+        map.health == other.map.health && placement == other.placement
             && shards.elementsEqual(other.shards) {
                 $0.slots == $1.slots && owner(of: $0.firstSlot) == other.owner(of: $1.firstSlot)
             }
@@ -50,4 +69,25 @@ public final class Topology {
         guard let first = slots.first.map(map.owner) else { return true }
         return slots.allSatisfy { map.owner(of: $0) == first }
     }
+}
+
+extension Placement {
+    /// Returns nil unless `databases` are one single-shard database.
+    func singleShard(among databases: DatabaseMask) -> (database: Int, slot: Int)? {
+        let database = databases.rawValue.trailingZeroBitCount
+        return databases == DatabaseMask(database) ? slot(ofDatabase: database).map { (database, $0) } : nil
+    }
+}
+
+extension SlotDigest {
+    /// Stands for a single-shard database. No set of slots has this digest.
+    init(databaseSlot slot: Int) {
+        self.init()
+        add(slotCount + slot..<slotCount + slot + 1)
+    }
+}
+
+extension KeyName {
+    /// Among departed keys, it tells that a single-shard database moves key by key.
+    init(anyIn database: Int) { self.init(Array("\0any key".utf8), in: database) }
 }

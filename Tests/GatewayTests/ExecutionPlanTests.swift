@@ -25,6 +25,8 @@ private struct Facts: PlanningFacts {
     var hasCrossedShards = false
     var hasSeveralShards = true
     var isPerKey = false
+    var database = 0
+    var databaseCount = 16
     var showsCluster = true
     var transaction: Transaction?
     var watchedSlots: [Int] = []

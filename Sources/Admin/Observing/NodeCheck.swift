@@ -94,6 +94,18 @@ struct NodeCheck {
                 "\(address.clientCall("CLUSTER", "TRANSACTIONS")) names the slot that it waits for. That slot and this "
                     + "shard each need a primary that takes writes, with its disk and its write quorum."
             )
+        case .misplacedKeys:
+            (
+                "refuses the keys of a database, because its data are from a time with other single-shard-databases.",
+                "Save this node's RDB file, empty that database with FLUSHDB on its ordinary port, and bring the keys back "
+                    + "from the file with `apus cluster restore`."
+            )
+        case .outdatedPlacement:
+            (
+                "has other single-shard-databases in its configuration than the cluster, whose rule it follows.",
+                "\(address.clientCall("CONFIG", "GET", "single-shard-databases")) shows that rule. Write it into the "
+                    + "file, or change the cluster with CONFIG SET."
+            )
         case .forgottenNode:
             (
                 "refuses commands (CLUSTERDOWN), because the cluster has forgotten it.",

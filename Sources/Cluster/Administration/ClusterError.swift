@@ -32,6 +32,7 @@ public enum ClusterError: Error, Equatable, Sendable {
     case cannotReplicateReplica
     case notEmptyEnoughToReplicate
     case secondShard
+    case ownerLacksPlacement
 
     // Atomic slot migration
     case syntax
@@ -116,6 +117,8 @@ public enum ClusterError: Error, Equatable, Sendable {
         case .cannotReplicateMyself: "Can't replicate myself"
         case .cannotReplicateReplica: "I can only replicate a master, not a replica."
         case .notEmptyEnoughToReplicate: "To set a master the node must be empty and without assigned slots."
+        case .ownerLacksPlacement:
+            "The cluster has single-shard-databases, so a node needs Apus 1.3 or later before it gets slots."
         case .secondShard:
             "cluster-allow-cross-slot keeps this cluster at one shard, because commands may use keys of any slots."
 

@@ -40,12 +40,14 @@ public enum ClusterFeature: Sendable {
     case scriptSearch
     /// The node can look for the entries of XREAD and XREADGROUP without reading them.
     case streamPeeks
+    /// The node keeps single-shard databases, and can lock one database alone.
+    case placement
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
-        case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks: .apus13
+        case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks, .placement: .apus13
         }
     }
 }

@@ -233,6 +233,11 @@ extension ClusterCore {
         {
             extensions.append(.changeOffset(myself.presence.changeOffset))
         }
+        if let report = myself.reported.placement,
+            receiver.flatMap({ nodes[$0].reported.featureLevel })?.supports(.placement) == true
+        {
+            extensions.append(report.pingExtension)
+        }
         extensions.append(.shard(myself.shard))
         return extensions
     }

@@ -1,5 +1,7 @@
 // The owners of slots, and the epoch of this node's claim to its own.
 
+internal import ApusProtocol
+
 extension ClusterCore {
     package var isUnformed: Bool { slots.assignedCount == 0 }
     /// Whether this node waits for a cluster, and so keeps asking its seeds although it knows other nodes.
@@ -27,6 +29,9 @@ extension ClusterCore {
     /// shards that exist all the same, so that an administrator can merge them.
     func checkMayOwnSlots(_ node: NodeIndex) throws(ClusterError) {
         if configuration.allowsCrossSlot, nodes[node].slots.isEmpty, slots.assignedCount > 0 { throw .secondShard }
+        if node != .myself, nodes[node].reported.featureLevel?.supports(.placement) != true, placement != .spread {
+            throw .ownerLacksPlacement
+        }
     }
 
     /// Changes the owner of slots, in `slots` and in the bitmaps of the nodes. Nil: the slots have no owner.

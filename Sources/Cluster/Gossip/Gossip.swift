@@ -96,6 +96,7 @@ enum Gossip {
             case .unknown: if let offset = item.changeOffset { core.nodes[sender].presence.changeOffset = offset }
             }
         }
+        core.notePlacement(in: extensions, of: sender)
         // A heartbeat has no extensions until its sender knows that this node understands them.
         if !extensions.isEmpty, secret != core.nodes[sender].reported.internalSecret {
             core.nodes[sender].reported.internalSecret = secret

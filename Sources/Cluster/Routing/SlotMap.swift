@@ -1,7 +1,7 @@
 // The part of the cluster state that threads need to serve clients. A map is immutable, so each change publishes a new
 // map.
 
-import ApusProtocol
+public import ApusProtocol
 internal import Synchronization
 
 /// The owners of all slots and the cluster state at one moment.
@@ -70,6 +70,10 @@ public final class SlotMap: Sendable {
     public let sendsScriptsAcrossShards: Bool
     /// The least level of this node and of the members that have announced one.
     public let featureLevel: FeatureLevel
+    /// The rule on which the owners of slots agree; nil while that is open.
+    public let placementRule: PlacementRule?
+    /// The placement by which a gateway routes. An owner places its keys by the rule of its own data.
+    public let placement: Placement
     private let cachedOwnership = Mutex<SlotOwnership?>(nil)
 
     init(_ state: ClusterState) {
@@ -110,6 +114,8 @@ public final class SlotMap: Sendable {
         memberWithoutTransactions = state.memberWithoutTransactions
         sendsScriptsAcrossShards = state.sendsScriptsAcrossShards
         featureLevel = state.featureLevel
+        placementRule = state.core.placementRule
+        placement = state.core.placement
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
@@ -144,6 +150,7 @@ public final class SlotMap: Sendable {
         memberWithoutTransactions = map.memberWithoutTransactions
         sendsScriptsAcrossShards = map.sendsScriptsAcrossShards
         featureLevel = map.featureLevel
+        (placementRule, placement) = (map.placementRule, map.placement)
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -171,6 +178,7 @@ public final class SlotMap: Sendable {
         memberWithoutTransactions = nil
         sendsScriptsAcrossShards = false
         featureLevel = .basic
+        (placementRule, placement) = (nil, .spread)
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
         }

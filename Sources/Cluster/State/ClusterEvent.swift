@@ -21,6 +21,7 @@ public enum ClusterEvent: Sendable {
     case received([UInt8], on: LinkID)
     /// Whether this node has any key.
     case holdsKeys(Bool)
+    case placement(PlacementReport)
     case configured(ClusterConfiguration)
     /// Whether the threads that serve clients respond. While they do not, this node sends no packets, so that a replica
     /// can replace it.

@@ -79,6 +79,7 @@ public struct ClusterState: Sendable {
         case .linkRefused(let link, let hasHungUp): secretChange.refuseLink(link, hasHungUp: hasHungUp, &core)
         case .linkHasFormerSecret(let link): if core.links.contains(link) { core.links[link].hasFormerSecret = true }
         case .secretChanged(let outdated): secretChange.begin(outdating: outdated, &core)
+        case .placement(let report): core.note(report, of: .myself)
         case .holdsKeys(let holdsKeys): core.keyReport.holdsKeys = holdsKeys
         case .received(let bytes, let link): receive(bytes, on: link)
         case .configured(let configuration): configure(configuration)

@@ -9,6 +9,8 @@ package struct SelfReport: Sendable {
     package internal(set) var featureLevel: FeatureLevel?
     /// Whether the node's last header has shown fewer databases than a gateway has by default.
     var lacksGatewayDatabases = false
+    /// Nil before its first heartbeat that tells.
+    var placement: PlacementReport?
     /// Whether the node has keys; nil if it has not told.
     var holdsKeys: Bool?
     /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.

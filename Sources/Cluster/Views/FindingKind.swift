@@ -31,6 +31,9 @@ package enum FindingKind: String, Sendable, Encodable {
     case openBus = "open-bus"
     case failingArchive = "failing-archive"
     case archiveGap = "archive-gap"
+    case misplacedKeys = "misplaced-keys"
+    case outdatedPlacement = "outdated-placement"
+    case contendedKeys = "contended-keys"
 
     // Only a survey of all nodes shows these.
     case unreachableNode = "unreachable-node"
@@ -50,11 +53,11 @@ package enum FindingKind: String, Sendable, Encodable {
         switch self {
         case .failingDisk, .outOfMemory, .tooFewReplicas, .loading, .slowScript, .paused, .tooManyClients,
             .staleReplica, .divergedReplica, .forgottenNode, .clusterDown, .undecidedHandOver, .unreachableNode,
-            .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction:
+            .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction, .misplacedKeys:
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
-            .archiveGap:
+            .archiveGap, .outdatedPlacement, .contendedKeys:
             .warning
         }
     }

@@ -203,7 +203,7 @@ public enum KeyCommands {
         guard !call.hasOneClusterDatabase || database == 0 else {
             throw .text("ERR Copying to another database is not allowed in cluster mode")
         }
-        let (source, target) = (call.key(1), call.key(2))
+        let (source, target) = (call.key(1), call.key(of: call.arguments[2], in: database))
         guard database != call.database || !source.bytes.isEqual(to: target.bytes) else { throw .sameObject }
 
         guard let original = call.read(source) else { return call.reply.integer(0) }
@@ -244,16 +244,16 @@ public enum KeyCommands {
         guard !call.hasOneClusterDatabase else { throw .text("ERR MOVE is not allowed in cluster mode") }
         let database = try call.databaseNumber(2)
         guard database != call.database else { throw .sameObject }
-        let key = call.key(1)
-        let keyspace = call.keyspace(of: key)
-        guard call.lookUp(key) != nil, !keyspace.contains(key, in: database),
-            let entry = keyspace.take(key, in: call.database)
+        let (key, target) = (call.key(1), call.key(of: call.arguments[1], in: database))
+        let keyspace = call.keyspace(of: target)
+        guard call.lookUp(key) != nil, !keyspace.contains(target, in: database),
+            let entry = call.keyspace(of: key).take(key, in: call.database)
         else { return call.reply.integer(0) }
-        keyspace.attach(entry, as: key, in: database)
-        call.notify(.new, key, database: database)
+        keyspace.attach(entry, as: target, in: database)
+        call.notify(.new, target, database: database)
         call.didChange(key, .generic("move_from"))
-        call.didChange(key, database: database)
-        call.notify(.generic("move_to"), key, database: database)
+        call.didChange(target, database: database)
+        call.notify(.generic("move_to"), target, database: database)
         call.reply.integer(1)
     }
 }

@@ -36,7 +36,12 @@ public struct PortableCursor {
     private var tag: UInt64
 
     /// An invalid text gives the first slot, whose owner replies with the error.
-    public init(_ text: Bytes) { self.init(number: ScanCursor(text)?.number ?? 0) }
+    ///
+    /// - Parameter databaseSlot: the only slot of a single-shard database.
+    public init(_ text: Bytes, databaseSlot: Int? = nil) {
+        self.init(number: ScanCursor(text)?.number ?? 0)
+        confine(to: databaseSlot)
+    }
 
     init(number: UInt64) {
         slot = Int(number & 0x3FFF)
@@ -54,14 +59,21 @@ public struct PortableCursor {
 
     /// The slots that a step between two cursors has completed.
     static func slots(from first: UInt64, to next: UInt64) -> Range<Int> {
-        Self(number: first).slot..<(next == 0 ? slotCount : Self(number: next).slot)
+        let end = next == 0 ? slotCount : Self(number: next).slot
+        return min(Self(number: first).slot, end)..<end
     }
 
     /// Whether the last node has stopped because another one has the next keys.
     public var isBetweenShards: Bool { tag == 0 && number != 0 }
 
+    private mutating func confine(to databaseSlot: Int?) {
+        if let databaseSlot, slot != databaseSlot { self = Self(number: UInt64(databaseSlot)) }
+    }
+
     /// Visits about `count` keys, and moves the cursor past them. This node must have its slot.
     mutating func advance(by count: Int, _ call: Call, _ visit: (Entry) -> Void) {
+        let databaseSlot = call.databaseSlot
+        confine(to: databaseSlot)
         let (ownTag, first) = (call.seedTag(in: Self.tags), slot)
         if tag != ownTag {
             position = 0
@@ -82,7 +94,7 @@ public struct PortableCursor {
             } else if presence == .migrating {
                 return (isAtTarget, tag) = (true, 0)
             } else {
-                slot += 1
+                slot = databaseSlot == nil ? slot + 1 : slotCount
                 isAtTarget = false
             }
         }

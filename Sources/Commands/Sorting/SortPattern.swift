@@ -46,7 +46,7 @@ struct SortPattern {
     /// Whether `call` may use the pattern's keys. In a cluster without `cluster-allow-cross-slot`, its text must prove that
     /// they are in the slot of the sorted key.
     func isInReach(of call: Call) -> Bool {
-        call.patternValues != nil || call.host.mayUseAnySlot || stays(in: call.key(1).slot)
+        call.patternValues != nil || call.host.mayUseAnySlot || call.databaseSlot != nil || stays(in: call.key(1).slot)
     }
 
     func stays(in slot: Int) -> Bool { hasFixedSlot && hashSlot(of: text) == slot }

@@ -213,7 +213,7 @@ public final class Call {
         let bytes = arguments[index]
         // If the prepared key has the address of this argument, it is the same key, and its hash can be reused.
         if let key = preparedKeys[preparedKey], unsafe key.bytes.base == bytes.base { return key }
-        return partitions.key(bytes)
+        return partitions.key(bytes, in: database)
     }
 
     /// Calls `visit` with every `step`th argument in `range` as a key. Keys are hashed and prefetched in batches, so
@@ -239,7 +239,9 @@ public final class Call {
     /// Returns the partitions of a command with a few keys at fixed positions; nil for other commands. `forEachKey`
     /// then need not hash the keys again.
     public func locateKeys(of command: Command, _ arguments: Arguments) -> PartitionSet? {
-        guard case .keys = command.scope, command.keyRange.isComplete, arguments.count <= KeyBatch.capacity else {
+        guard case .keys = command.scope, command.keyRange.isComplete, !command.usesOtherDatabases,
+            arguments.count <= KeyBatch.capacity
+        else {
             return nil
         }
         locatedKeys.removeAll()
@@ -248,7 +250,11 @@ public final class Call {
     }
 
     /// Returns `bytes` as a key. They need not be an argument.
-    public func key(of bytes: Bytes) -> Key { partitions.key(bytes) }
+    public func key(of bytes: Bytes) -> Key { partitions.key(bytes, in: database) }
+    public func key(of bytes: Bytes, in database: Int) -> Key { partitions.key(bytes, in: database) }
+
+    /// The slot of all keys of the selected database; nil if that is spread.
+    public var databaseSlot: Int? { isClusterEnabled ? partitions.placement.slot(ofDatabase: database) : nil }
 
     /// Returns the keyspace of `key`.
     @inline(__always)

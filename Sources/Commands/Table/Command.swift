@@ -216,8 +216,10 @@ public final class Command: Sendable {
             case .everything, .keysAndCompanions: true
             default: false
             }
-        keyRange = KeyRange(of: keys, locksMore: locksMore)
-        prefetchedKey = flags.contains(.runsScript) ? 3 : keyRange.first
+        keyRange = KeyRange(of: keys, locksMore: locksMore || usesOtherDatabases)
+        // The slot of a channel or a cursor does not depend on the selected database.
+        let namesKeys = !flags.contains(.pubsub) && !traits.contains(.hasCursorAsKey)
+        prefetchedKey = flags.contains(.runsScript) ? 3 : namesKeys ? keyRange.first : 0
         self.isQuick = !keys.isEmpty && !flags.contains(.blocking) && (flags.contains(.fast) || isQuick)
     }
 

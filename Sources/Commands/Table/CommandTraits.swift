@@ -59,6 +59,8 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let takesSize = CommandTraits(rawValue: 1 << 28)
     /// It can set an expiry from the present time, or tell that time or the rest of a lifetime.
     public static let usesClock = CommandTraits(rawValue: 1 << 30)
+    /// Its last two arguments are the version and the databases of a new `PlacementRule`.
+    public static let changesPlacement = CommandTraits(rawValue: 1 << 31)
 
     // MARK: Indexes
 

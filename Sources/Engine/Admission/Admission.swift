@@ -66,9 +66,15 @@ struct Admission {
 
     /// Whether other work has a key of a command that cannot queue for it, such as a blocked one that is tried again.
     func areKeysInUse(_ command: Command, _ arguments: Arguments) -> Bool {
-        if executor.obstacles.contains(.inTransit), executor.touchesTransit(command, arguments) { return true }
+        let database = executor.call.database
+        if executor.obstacles.contains(.inTransit), executor.touchesTransit(command, arguments, in: database) {
+            return true
+        }
+        if executor.obstacles.contains(.misplaced), isMisplaced(command, arguments, in: database) { return true }
         return executor.obstacles.contains(.guarded) && !namesOnlyFreeKeys(command, arguments)
-            && executor.core.keyGuards.contains { $0.withholdsKeys(of: command, arguments, ShardAccess(executor)) }
+            && executor.core.keyGuards.contains {
+                $0.withholdsKeys(of: command, arguments, in: database, ShardAccess(executor))
+            }
     }
 
     // MARK: Refusals
@@ -131,7 +137,7 @@ struct Admission {
         guard command.usesOnlyNamedKeys else { return false }
         var areFree = true
         command.forEachKey(in: arguments) {
-            areFree = areFree && executor.core.pinnedKeys.isFree(executor.core.partitions.key(arguments[$0]).hash)
+            areFree = areFree && executor.core.pinnedKeys.isFree(executor.core.partitions.hash(of: arguments[$0]))
         }
         return areFree
     }
@@ -140,6 +146,7 @@ struct Admission {
         let (obstacles, core) = (executor.obstacles, executor.core)
         if obstacles.contains(.congested), executor.broker.waitsForSubscribers(work.flags) { return .postpone(.busy) }
         guard !work.isQueued else { return .run }
+        if obstacles.contains(.misplaced), let refusal = placementRefusal(of: work) { return .refuse(refusal) }
         if obstacles.contains(.inTransit), executor.waitsForTransit(work) {
             core.workspaces.noteWaitingCommand()
             // A command that pauses long commands must renew the pause until it runs.

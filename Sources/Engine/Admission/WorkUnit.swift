@@ -53,11 +53,36 @@ package struct WorkUnit {
         }
     }
 
+    /// Visits each command with its database.
+    func forEachCall(on executor: Executor, _ visit: (Command, Arguments, _ database: Int) -> Void) {
+        switch kind {
+        case .request(let arguments): executor.forEachCall(of: command, arguments, session, visit)
+        case .scriptCall(let arguments, let script):
+            visit(command, arguments, script.remoteDatabase ?? executor.call.database)
+        case .part(let part): for item in part.statements { visit(item.command, item.words.arguments, item.database) }
+        }
+    }
+
     package func forEachCommand(_ body: (Command, Arguments) -> Void) {
         _ = contains { command, arguments in
             body(command, arguments)
             return false
         }
+    }
+}
+
+extension Executor {
+    /// Visits a request with its database. EXEC stands for all queued commands.
+    package func forEachCall(
+        of command: Command,
+        _ arguments: Arguments,
+        _ session: Session,
+        _ visit: (Command, Arguments, Int) -> Void
+    ) {
+        guard command.runsTransaction, let transaction = session.transaction else {
+            return visit(command, arguments, session.database)
+        }
+        transaction.forEachCall(from: session.database, of: databaseCount(for: session), visit)
     }
 }
 

@@ -41,7 +41,7 @@ package final class KeyAges: Sendable {
         let (map, now) = (executor.slotMap, executor.host.monotonicNanoseconds)
         var youngest = (age: Self.horizonMicroseconds, slot: 0)
         command.forEachKey(in: arguments) { position in
-            let key = executor.core.partitions.key(arguments[position])
+            let key = executor.core.partitions.key(arguments[position], in: session.database)
             var age: UInt32 = 0
             if isReliable, let period, let map, map.servesHere(key.slot),
                 case let keyspace = executor.call.keyspace(of: key),

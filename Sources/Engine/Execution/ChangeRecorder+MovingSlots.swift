@@ -11,31 +11,24 @@ extension ChangeRecorder {
     @inline(never)
     func addResults(to effects: Effects, on executor: Executor) {
         let call = executor.call
-        var keys: [(bytes: [UInt8], databases: Range<Int>)] = []
-        effects.forEachOfLastCommand { database, command in
-            guard let (changed, isInAnyDatabase) = movingKeys(ofSpanning: command) else { return }
-            keys += changed.map { ($0, isInAnyDatabase ? 0..<call.databaseCount : database..<database + 1) }
-        }
-        for (bytes, databases) in keys {
-            bytes.withBytes { bytes in
-                let key = executor.core.partitions.key(bytes)
-                let keyspace = call.keyspace(of: key)
-                for database in databases {
-                    guard let entry = keyspace.lookUp(key, in: database, touching: false) else {
-                        effects.addForMoves("DEL", key, in: database)
-                        continue
-                    }
-                    DumpPayload.encode(entry, in: keyspace, version: executor.payloadVersion).withBytes {
-                        effects.addForMoves(
-                            "RESTORE",
-                            key,
-                            entry.expiry ?? 0,
-                            $0,
-                            "REPLACE" as String,
-                            "ABSTTL" as String,
-                            in: database
-                        )
-                    }
+        var keys: [KeyName] = []
+        effects.forEachOfLastCommand { keys += movingKeys(ofSpanning: $1, in: $0) }
+        for name in keys {
+            ShardAccess(executor).withKey(name) { key in
+                let (keyspace, database) = (call.keyspace(of: key), name.database)
+                guard let entry = keyspace.lookUp(key, in: database, touching: false) else {
+                    return effects.addForMoves("DEL", key, in: database)
+                }
+                DumpPayload.encode(entry, in: keyspace, version: executor.payloadVersion).withBytes {
+                    effects.addForMoves(
+                        "RESTORE",
+                        key,
+                        entry.expiry ?? 0,
+                        $0,
+                        "REPLACE" as String,
+                        "ABSTTL" as String,
+                        in: database
+                    )
                 }
             }
         }

@@ -75,6 +75,9 @@ struct ConditionView {
         if snapshot != nil { obstacles.insert(.inSnapshot) }
         if !pauses.isEmpty || gatewayPause != nil || awaitsDecision { obstacles.insert(.paused) }
         if !slowScripts.isEmpty { obstacles.insert(.besideScript) }
+        if origin.isClient, let slotMap, slotMap.isPrimary, slotMap.placement != conditions.placement {
+            obstacles.insert(.misplaced)
+        }
         if !monitors.isEmpty { obstacles.insert(.monitored) }
         if conditions.keysInTransit > 0 { obstacles.insert(.inTransit) }
         if conditions.activeGuardCount > 0, origin.isClient { obstacles.insert(.guarded) }

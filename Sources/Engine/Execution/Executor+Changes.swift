@@ -119,7 +119,7 @@ extension Executor: CallHost {
     public func flush(slot: Int, lazily: Bool) -> Int {
         let keyspace = call.hold.keyspace(ofSlot: slot)
         report(.slotGone(slot), in: core.partitions.partition(ofSlot: slot))
-        if settings.hotKeyPercent > 0 { core.hotKeys.remove { $0.bytes.withBytes { hashSlot(of: $0) } == slot } }
+        if settings.hotKeyPercent > 0 { core.hotKeys.remove { [placement] in placement.slot(of: $0) == slot } }
         // Without a session, the slot belongs to another node. Its keys would be dropped after loading anyway.
         let preserves = session != nil
         let selected = call.database

@@ -25,7 +25,7 @@ public protocol ChangeRecorder: AnyObject, Sendable {
 
     var isMovingSlots: Bool { get }
     /// If a recorded command names keys of several slots, returns those that it changes in moving slots.
-    func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)?
+    func movingKeys(ofSpanning command: Bytes, in database: Int) -> [KeyName]
 }
 
 extension ChangeRecorder {
@@ -33,7 +33,7 @@ extension ChangeRecorder {
     public func follow(record: Bytes) {}
     public func willRecordFlush() {}
     public var isMovingSlots: Bool { false }
-    public func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? { nil }
+    public func movingKeys(ofSpanning command: Bytes, in database: Int) -> [KeyName] { [] }
 }
 
 extension Executor {
@@ -84,6 +84,7 @@ extension Executor {
     /// Applies the argument of a PING of the primary or of the append-only file, if it is the record of a `KeyGuard`.
     func follow(record bytes: Bytes) throws(CommandError) {
         if isFollowing { recorder?.follow(record: bytes) }
+        if let rule = PlacementRule(record: bytes) { return try follow(rule) }
         guard isClusterEnabled, origin.importMap == nil else { return }
         for keyGuard in core.keyGuards {
             if try keyGuard.replay(bytes, at: now) { return call.propagate("PING", bytes) }

@@ -182,7 +182,13 @@ extension Executor {
                 let needed =
                     isRouted
                     ? reachablePartitions(of: command, arguments, session) : partitions(of: command, arguments, session)
-                session.transaction?.append(command, arguments, session.flags(of: command), needed)
+                session.transaction?.append(
+                    command,
+                    arguments,
+                    session.flags(of: command),
+                    needed,
+                    under: frame.placement
+                )
                 if session.obstacles.contains(.restricted) { access.noteQueuedSelect(command, arguments, session) }
             }
             reply.append("+QUEUED\r\n")

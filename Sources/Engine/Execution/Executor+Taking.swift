@@ -37,7 +37,7 @@ extension Executor {
         if recorder != nil { recordEffects() }
         if settings.isMemoryLimited { settleMemory() }
         guard call.hold.move(toSlot: slot, at: unixNow) else { return false }
-        guard !call.hold.isObserved, core.conditions.version == adopted.version else {
+        guard !call.hold.isObserved, core.conditions.version == adopted.version, frame.placement == placement else {
             release()
             return false
         }
@@ -76,7 +76,7 @@ extension Executor {
 
         guard let slotMap else { return .here }
         if let slot, command.keyRange.isComplete, slotMap.servesHere(slot),
-            command.keyRange.isSingle || Self.hasOnlyKeys(of: slot, command, arguments)
+            command.keyRange.isSingle || hasOnlyKeys(of: slot, command, arguments, in: call.database)
         {
             return .here
         }
@@ -111,17 +111,21 @@ extension Executor {
     }
 
     /// Whether every key of the call hashes to `slot`.
-    static func hasOnlyKeys(of slot: Int, _ command: Command, _ arguments: Arguments) -> Bool {
+    func hasOnlyKeys(of slot: Int, _ command: Command, _ arguments: Arguments, in database: Int) -> Bool {
         var isSame = true
-        command.forEachKey(in: arguments) { isSame = isSame && hashSlot(of: arguments[$0]) == slot }
+        placement.forEachSlot(of: command, arguments, in: database) { isSame = isSame && $0 == slot }
         return isSame
     }
 
     /// The partitions that a command needs at its start. SCAN and scripts may lock more later.
-    func partitions(of command: Command, _ arguments: Arguments, _ session: Session? = nil) -> PartitionSet {
-        let partitions = core.partitions
+    func partitions(of command: Command, _ arguments: Arguments, _ session: Session? = nil, in database: Int? = nil)
+        -> PartitionSet
+    {
+        let (partitions, database) = (core.partitions, database ?? call.database)
         switch command.scope {
-        case .nothing: return .none
+        case .nothing:
+            return isReplaying && arguments.count == 2 && PlacementRule(record: arguments[1]) != nil
+                ? partitions.all : .none
         case .everything, .allValues, .allKeys: return partitions.all
         case .transaction:
             // A script that needs more partitions could not begin again.
@@ -130,6 +134,7 @@ extension Executor {
             {
                 return partitions.all
             }
+            guard session?.transaction?.hasPartitions(under: placement) != false else { return partitions.all }
             let watched = session?.watches.reduce(PartitionSet.none) { $0.union($1.partitions) } ?? .none
             return watched.union(session?.transaction?.partitions ?? .none)
         case .slot(let index):
@@ -144,23 +149,23 @@ extension Executor {
             guard partitions.isShared, isClusterEnabled ? !allowsCrossSlot : core.runsScriptsConcurrently,
                 let script = session?.script, !script.program.needsAllPartitions.load(ordering: .relaxed),
                 script.flags?.contains(.allowCrossSlotKeys) != true,
-                case let declared = partitionsOfKeys(of: command, arguments), !declared.isEmpty
+                case let declared = partitionsOfKeys(of: command, arguments, in: database), !declared.isEmpty
             else { return partitions.all }
             return declared
         case .keysAndBeyond(let reachesBeyond) where allowsCrossSlot && reachesBeyond(arguments):
             return partitions.all
         case .keysAndCompanions(let reachesBeyond) where !isClusterEnabled && reachesBeyond(arguments, core.partitions):
             return partitions.all
-        case .keys, .keysAndBeyond, .keysAndCompanions: return partitionsOfKeys(of: command, arguments)
+        case .keys, .keysAndBeyond, .keysAndCompanions: return partitionsOfKeys(of: command, arguments, in: database)
         }
     }
 
     @inline(__always)
-    private func partitionsOfKeys(of command: Command, _ arguments: Arguments) -> PartitionSet {
+    private func partitionsOfKeys(of command: Command, _ arguments: Arguments, in database: Int) -> PartitionSet {
         let partitions = core.partitions
         var needed = PartitionSet.none
-        command.forEachKey(in: arguments) { index in
-            needed.insert(partitions.partition(ofSlot: partitions.key(arguments[index]).slot))
+        partitions.forEachKey(of: command, arguments, in: database) { key, _ in
+            needed.insert(partitions.partition(ofSlot: key.slot))
         }
         return needed
     }
@@ -177,6 +182,11 @@ extension Executor {
             return false
         }
         gate.noteSuccess(of: session)
+        // Another worker has changed the placement, so the request may need other partitions.
+        guard frame.placement == placement else {
+            release()
+            return false
+        }
         return true
     }
 

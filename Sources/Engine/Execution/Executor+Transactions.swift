@@ -48,7 +48,7 @@ extension Executor {
             }
         }
         frame.enterTransaction()
-        let exec = session.lastCommand
+        let (exec, database) = (session.lastCommand, call.database)
         defer {
             frame.leaveTransaction()
             session.lastCommand = exec
@@ -64,7 +64,7 @@ extension Executor {
             performInside(queued.command, queued.arguments.arguments, session)
             if frame.tentative?.isAbandoned == true { return }
             if frame.takePauseRequest(), index + 1 < transaction.queued.count {
-                frame.lateReply?.rest = pause(transaction, before: index + 1)
+                frame.lateReply?.rest = pause(transaction, before: index + 1, begunIn: database)
                 return
             }
         }
@@ -96,18 +96,19 @@ extension Executor {
     private func refusalOfLostSlot(_ command: Command, _ arguments: Arguments, _ session: Session) -> String? {
         guard let slotMap else { return nil }
         var isLost = false
-        command.forEachKey(in: arguments) { isLost = isLost || !slotMap.isMine(hashSlot(of: arguments[$0])) }
+        placement.forEachSlot(of: command, arguments, in: call.database) { isLost = isLost || !slotMap.isMine($0) }
         return isLost ? routing.redirection(of: command, arguments, session, by: slotMap)?.text : nil
     }
 
     /// Makes other clients wait for all keys of the transaction, so that they do not see a part of its changes.
-    private func pause(_ transaction: Transaction, before next: Int) -> PausedTransaction {
-        var keys: [[UInt8]] = []
-        for queued in transaction.queued {
-            let arguments = queued.arguments.arguments
-            queued.command.forEachKey(in: arguments) { keys.append(arguments[$0].array) }
+    private func pause(_ transaction: Transaction, before next: Int, begunIn database: Int) -> PausedTransaction {
+        var keys: [KeyName] = []
+        transaction.forEachCall(from: database, of: call.selectableDatabaseCount) { command, arguments, database in
+            core.partitions.forEachKey(of: command, arguments, in: database) {
+                keys.append(KeyName($0.bytes.array, in: $1))
+            }
         }
-        for key in keys { key.withBytes { beginTransit(of: [core.partitions.key($0)]) } }
+        for name in keys { ShardAccess(self).withKey(name) { beginTransit(of: [$0]) } }
         return PausedTransaction(transaction: transaction, next: next, keys: keys)
     }
 
@@ -127,7 +128,7 @@ extension Executor {
             if lacksValues { core.workspaces.pause(at: now) }
             isHeld = lacksValues || isHeldBack(rest.transaction.flags)
             guard !isHeld else { return waitingRoom.holdTransaction(late) }
-            for key in rest.keys { key.withBytes { endTransit(of: [core.partitions.key($0)]) } }
+            for name in rest.keys { ShardAccess(self).withKey(name) { endTransit(of: [$0]) } }
             frame.enterSession(session)
             (call.database, reply.version, call.notesAccess) = (session.database, session.version, !session.isNoTouch)
             frame.beginReply(at: reply.mark)
@@ -155,7 +156,7 @@ extension Executor {
         watch.items.contains { item in
             item.wasThere
                 && item.key.bytes.withBytes { bytes in
-                    let key = core.partitions.key(bytes)
+                    let key = core.partitions.key(bytes, in: item.key.database)
                     return !call.keyspace(of: key).contains(key, in: item.key.database)
                 }
         }
@@ -196,7 +197,7 @@ struct PausedTransaction {
     /// The index of the next command.
     let next: Int
     /// The keys that other clients must wait for meanwhile.
-    let keys: [[UInt8]]
+    let keys: [KeyName]
 }
 
 /// A wait or a watch that partitions list for a client. When it has ended, it is ignored, and it is removed from the

@@ -197,6 +197,7 @@ public final class Executor {
             } else {
                 prepareRequests(ofRouted: session)
             }
+            frame.preparedDatabase = call.database
             core.partitions.prepare(call.preparedKeys, in: call.database, areHeld: false)
             if settings.notesUseOfData { noteBatch() }
             readCounter()
@@ -225,6 +226,11 @@ public final class Executor {
             }
         }
         return (offset, nil)
+    }
+
+    @inline(never)
+    private func relocate(_ key: KeyBatch.Index) {
+        core.partitions.relocate(key, of: call.preparedKeys, in: call.database)
     }
 
     /// A choice between two tables in `run` would cost each batch a retain and a release.
@@ -271,6 +277,7 @@ public final class Executor {
     /// lock, unless the worker is stalled.
     func prepareToRun() {
         call.now = unixNow
+        frame.placement = core.partitions.placement
         confirmConditions()
         if core.isClusterEnabled { confirmLease() }
         if !core.partitions.isShared, !isStalled { takeEverything() }
@@ -299,6 +306,7 @@ public final class Executor {
         for index in 0..<prepared.count {
             if reply.mark > Self.replyLimitOfRun, index > 0, !isReplaying { return (index, .mustSendReplies) }
             let request = prepared[index]
+            if call.database != frame.preparedDatabase { relocate(request.firstKey) }
             func run(_ command: Command) -> Interruption? {
                 execute(command, request.arguments, request.firstKey, session)
             }

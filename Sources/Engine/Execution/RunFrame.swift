@@ -1,6 +1,7 @@
 // The state of one session's run of commands. A stalled worker sets it aside as a whole while it serves other sessions.
 
 internal import ApusCluster
+internal import ApusProtocol
 
 /// Thread: the worker's.
 struct RunFrame {
@@ -52,6 +53,11 @@ struct RunFrame {
     var allowance = MemoryAllowance()
 
     // MARK: Sessions
+
+    /// The placement by which the present requests have found their partitions.
+    var placement = Placement.spread
+    /// The database for which their first keys were prepared; negative after a change of the placement.
+    var preparedDatabase = 0
 
     mutating func beginRun(of session: Session) {
         forgetRun()

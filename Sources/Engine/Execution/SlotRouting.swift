@@ -116,8 +116,10 @@ struct SlotRouting {
                 self.database(named: arguments[$0]) ?? database != database
             }
         var keys: [RoutedKey] = []
-        command.forEachKey(in: arguments) { index in
-            let key = executor.core.partitions.key(arguments[index])
+        executor.core.partitions.forEachKey(of: command, arguments, in: database) { key, own in
+            // The target of MOVE or COPY counts in the selected database, unless it has another slot in its own.
+            let database =
+                own == database || key.slot == executor.placement.slot(of: key.bytes, in: database) ? database : own
             keys.append(RoutedKey(key: key, database: database, isCursor: isCursor, changesDatabase: changesDatabase))
         }
         return keys

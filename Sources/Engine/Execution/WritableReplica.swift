@@ -34,7 +34,7 @@ public final class WritableReplica {
         while let local = localKeys.due(at: executor.unixNow - 1), core.ticks.now().since(start) <= limit {
             var next: Int64? = executor.unixNow  // The partition may be busy.
             local.bytes.withBytes { bytes in
-                let key = core.partitions.key(bytes)
+                let key = core.partitions.key(bytes, in: local.database)
                 _ = executor.tryWithPartitions(.only(core.partitions.partition(ofSlot: key.slot))) {
                     let keyspace = call.keyspace(of: key)
                     let mode = exchange(&keyspace.lazyExpiry, with: .remove)

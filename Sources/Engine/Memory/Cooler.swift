@@ -101,7 +101,7 @@ public final class Cooler {
         guard !usedKeys.isEmpty, let store else { return }
         for name in exchange(&usedKeys, with: []) {
             name.bytes.withBytes { bytes in
-                let key = core.partitions.key(bytes)
+                let key = core.partitions.key(bytes, in: name.database)
                 if call.hold.covers(slot: key.slot) {
                     call.keyspace(of: key).freezer.freeze(key, in: name.database, into: store)
                 }

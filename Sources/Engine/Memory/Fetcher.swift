@@ -227,7 +227,7 @@ extension Command {
         }
         guard !onlyValues || readsValues(arguments) else { return }
         forEachKey(in: arguments, selected: selected, databaseCount: partitions.databaseCount) {
-            visit(partitions.key(arguments[$0]), $1)
+            visit(partitions.key(arguments[$0], in: $1), $1)
         }
     }
 }

@@ -61,15 +61,26 @@ extension Executor {
     }
 
     private func executeWhileStalled(_ arguments: Arguments, _ session: Session) -> Interruption? {
-        guard let command = table(of: session).command(for: arguments) else { return refuseUnknown(arguments, session) }
+        guard let command = table(of: session).command(for: arguments) else {
+            return refuseUnknown(arguments, session)
+        }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
         if command.usesData { frame.dataUse = adopted.isWithoutSlots ? .withoutSlots : .certain }
         return executeWithObstacles(command, arguments, .none, session)
     }
 
     /// Like `partitions`, but includes those in which SCAN may continue.
-    func reachablePartitions(of command: Command, _ arguments: Arguments, _ session: Session? = nil) -> PartitionSet {
-        if case .cursor = command.scope { core.partitions.all } else { partitions(of: command, arguments, session) }
+    func reachablePartitions(
+        of command: Command,
+        _ arguments: Arguments,
+        _ session: Session? = nil,
+        in database: Int? = nil
+    ) -> PartitionSet {
+        if case .cursor = command.scope {
+            core.partitions.all
+        } else {
+            partitions(of: command, arguments, session, in: database)
+        }
     }
 
 }

@@ -84,6 +84,11 @@ extension ScriptRunner: ScriptHost {
 
     // MARK: Keys in a cluster
 
+    @inline(__always)
+    private func forEachSlot(of command: Command, _ arguments: Arguments, _ visit: (Int) -> Void) {
+        executor.placement.forEachSlot(of: command, arguments, in: executor.call.database, visit)
+    }
+
     /// Returns false if the script must be undone, because it cannot have the keys of the command here and now.
     private func takeTentatively(_ command: Command, _ arguments: Arguments, _ tentative: TentativeRun) -> Bool {
         guard lockMore(for: command, arguments) == nil, !executor.admission.areKeysInUse(command, arguments) else {
@@ -95,8 +100,13 @@ extension ScriptRunner: ScriptHost {
             return true
         }
         var areHere = !command.usesWholeKeyspace(arguments)
-        command.forEachKey(in: arguments) { position in
-            let slot = hashSlot(of: arguments[position])
+        // A flush cannot be undone here.
+        if let slot = executor.call.databaseSlot,
+            !command.keys.isEmpty || command.coversDatabase && !command.mayChangeAnything
+        {
+            areHere = map.servesHere(slot)
+        }
+        forEachSlot(of: command, arguments) { slot in
             areHere = areHere && map.servesHere(slot)
             if run?.slot == nil { run?.slot = slot }
         }
@@ -109,12 +119,13 @@ extension ScriptRunner: ScriptHost {
         guard executor.isClusterEnabled else {
             return lockMore(for: command, arguments)
         }
-        if command.needsAllShards, executor.isRouted, executor.slotMap?.ownsAllSlots == false {
+        if command.needsAllShards, executor.isRouted, executor.slotMap?.ownsAllSlots == false,
+            !command.coversDatabase || executor.call.databaseSlot.map({ executor.slotMap?.servesHere($0) }) != true
+        {
             return "ERR \(command.name.uppercased()) needs all shards, and the gateway runs a script on one"
         }
         var (slot, isOneSlot): (Int?, Bool) = (nil, true)
-        command.forEachKey(in: arguments) { index in
-            let next = hashSlot(of: arguments[index])
+        forEachSlot(of: command, arguments) { next in
             (slot, isOneSlot) = (next, isOneSlot && (slot ?? next) == next)
         }
         let isOwnSlot = slot != nil && slot == present.slot && isOneSlot
@@ -172,7 +183,9 @@ extension ScriptRunner: ScriptHost {
         command.forEachKey(in: arguments, selected: executor.call.database, databaseCount: executor.call.databaseCount)
         { position, database in
             let isDeclared = database == present.database && declared.contains(HashableBytes(arguments[position]))
-            if !isDeclared, !map.servesHere(hashSlot(of: arguments[position])) { hasOthers = true }
+            if !isDeclared, !map.servesHere(executor.placement.slot(of: arguments[position], in: database)) {
+                hasOthers = true
+            }
         }
         return !hasOthers
     }
@@ -186,10 +199,10 @@ extension ScriptRunner: ScriptHost {
         else { return }
         let declared =
             declaredSlots
-            ?? Set(present.command.allKeyPositions(in: present.arguments).map { hashSlot(of: present.arguments[$0]) })
+            ?? Set(executor.placement.slots(of: present.command, present.arguments, in: present.database))
         declaredSlots = declared
         var isOther = command.needsAllShards
-        command.forEachKey(in: arguments) { isOther = isOther || !declared.contains(hashSlot(of: arguments[$0])) }
+        forEachSlot(of: command, arguments) { isOther = isOther || !declared.contains($0) }
         if isOther { program.usesOtherSlots.store(true, ordering: .relaxed) }
     }
 

@@ -123,7 +123,8 @@ final class ScriptRunner {
             isReadOnly: script.isReadOnly(under: command),
             isOutOfMemory: script.flags == nil
                 && executor.frame.limits?.isOutOfMemory ?? executor.isOutOfMemory,
-            slot: keyCount > 0 && executor.isClusterEnabled ? hashSlot(of: arguments[3]) : nil
+            slot: keyCount > 0 && executor.isClusterEnabled
+                ? executor.placement.slot(of: arguments[3], in: call.database) : nil
         )
         slowFrom = executor.meter.lastReading &+ executor.settings.busyTicks
         longFrom = min(slowFrom, executor.meter.lastReading &+ longTicks)

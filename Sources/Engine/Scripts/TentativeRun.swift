@@ -97,7 +97,7 @@ final class TentativeRun {
         guard !uses.isEmpty || !messages.isEmpty else { return }
         for (name, use) in exchange(&uses, with: []) {
             name.bytes.withBytes { bytes in
-                let key = executor.core.partitions.key(bytes)
+                let key = executor.core.partitions.key(bytes, in: name.database)
                 switch use {
                 case .write: executor.report(.written, of: key, database: name.database)
                 case .amendment: executor.report(.amended(mayUnblock: true), of: key, database: name.database)
@@ -123,7 +123,7 @@ final class TentativeRun {
         guard command.mayChangeKeys, !command.flags.contains(.runsScript) else { return }
         let call = executor.call
         command.forEachKey(in: arguments, selected: call.database, databaseCount: call.databaseCount) {
-            protect(call.key(of: arguments[$0]), in: $1)
+            protect(call.key(of: arguments[$0], in: $1), in: $1)
         }
     }
 

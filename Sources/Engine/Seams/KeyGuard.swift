@@ -11,7 +11,7 @@ package protocol KeyGuard: AnyObject, Sendable {
     /// After `Postponement.lock`, the guard must resume the session, at the latest at `ShardAccess.lockDeadline`.
     func verdict(on work: WorkUnit, _ shard: ShardAccess) -> Verdict
     /// Answers for a command that takes no place in a queue.
-    func withholdsKeys(of command: Command, _ arguments: Arguments, _ shard: ShardAccess) -> Bool
+    func withholdsKeys(of command: Command, _ arguments: Arguments, in database: Int, _ shard: ShardAccess) -> Bool
     /// Applies what `ShardAccess.log` has written to the primary's stream or a file. Returns false for other bytes.
     func replay(_ record: Bytes, at now: Int64) throws(CommandError) -> Bool
     /// No partition is locked.

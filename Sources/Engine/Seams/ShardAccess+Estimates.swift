@@ -24,7 +24,7 @@ extension ShardAccess {
     package func hasWaitingClients(_ statement: Statement) -> Bool {
         var hasAny = false
         statement.command.forEachKey(in: statement.words.arguments) {
-            let key = partitions.key(statement.words.arguments[$0])
+            let key = partitions.key(statement.words.arguments[$0], in: statement.database)
             hasAny = hasAny || executor.observers(of: key).waits.contains(key, database: statement.database)
         }
         return hasAny
@@ -39,7 +39,7 @@ extension ShardAccess {
         var estimate = CallEstimate(valueByteCount: returnsValues ? 0 : nil)
         guard returnsValues || mayGrow || executor.settings.hasColdValues else { return estimate }
         command.forEachKey(in: arguments) { position in
-            let key = partitions.key(arguments[position])
+            let key = partitions.key(arguments[position], in: statement.database)
             let keyspace = executor.call.keyspace(of: key)
             guard let entry = keyspace.storedEntry(of: key, in: statement.database) else { return }
             // The size of a stream takes long to find, and another thread works on a lent value.

@@ -11,6 +11,13 @@ extension ShardAccess {
         executor.routing.routedKeys(of: command, arguments, session).map(\.key.slot)
     }
 
+    /// Returns the databases of KEYS, FLUSHDB and their kin in a request.
+    package func coveredDatabases(of command: Command, _ arguments: Arguments, _ session: Session) -> [Int] {
+        var databases: [Int] = []
+        executor.forEachCall(of: command, arguments, session) { if $0.coversDatabase { databases.append($2) } }
+        return databases
+    }
+
     /// Returns the lowest slot whose keys in the command this node does not serve, and its route.
     package func firstUnservedSlot(of command: Command, _ arguments: Arguments, _ session: Session, by map: SlotMap)
         -> (slot: Int, route: Route)?
@@ -41,11 +48,11 @@ extension ShardAccess {
 
 extension SlotMap {
     /// Whether a call names keys, and this node serves all of them without further checks.
-    package func servesKeys(of command: Command, _ arguments: Arguments) -> Bool {
+    package func servesKeys(of command: Command, _ arguments: Arguments, in database: Int) -> Bool {
         var (hasKeys, servesAll) = (false, true)
-        command.forEachKey(in: arguments) { index in
+        placement.forEachSlot(of: command, arguments, in: database) { slot in
             hasKeys = true
-            servesAll = servesAll && servesHere(hashSlot(of: arguments[index]))
+            servesAll = servesAll && servesHere(slot)
         }
         return hasKeys && servesAll
     }

@@ -17,6 +17,8 @@ package struct ShardAccess {
 
     package var partitions: Partitions { executor.core.partitions }
     package var slotMap: SlotMap? { executor.slotMap }
+    /// That of the data of this node.
+    package var placement: Placement { executor.placement }
     package var reply: ReplyBuffer { executor.reply }
     /// In steady milliseconds.
     package var now: Int64 { executor.now }
@@ -54,9 +56,17 @@ package struct ShardAccess {
         executor.script(of: command, arguments)?.admissionFlags(of: command) ?? command.flags
     }
 
-    package func partitions(of command: Command, _ arguments: Arguments) -> PartitionSet {
-        executor.reachablePartitions(of: command, arguments)
+    package func partitions(of command: Command, _ arguments: Arguments, in database: Int) -> PartitionSet {
+        executor.reachablePartitions(of: command, arguments, in: database)
     }
+
+    /// Visits each command with its database.
+    package func forEachCall(of work: WorkUnit, _ visit: (Command, Arguments, Int) -> Void) {
+        work.forEachCall(on: executor, visit)
+    }
+
+    /// See `Executor.refusal(ofPlacement:)`.
+    package func refusal(ofPlacement arguments: Arguments) -> String? { executor.refusal(ofPlacement: arguments) }
 
     /// A script reaches the slots of its keys, until one of its runs has used another.
     package func reach(of command: Command, _ arguments: Arguments) -> KeyReach {
@@ -114,7 +124,7 @@ package struct ShardAccess {
         // Only a command on the whole shard can meet keys that a long command has borrowed since.
         let isInTransit =
             executor.obstacles.contains(.inTransit)
-            && statements.contains { executor.touchesTransit($0.command, $0.words.arguments) }
+            && statements.contains { executor.touchesTransit($0.command, $0.words.arguments, in: $0.database) }
         return isInTransit ? .busy : nil
     }
 
@@ -124,7 +134,7 @@ package struct ShardAccess {
     // MARK: Keys
 
     package func withKey<Result>(_ name: KeyName, _ body: (Key) -> Result) -> Result {
-        name.bytes.withBytes { body(partitions.key($0)) }
+        name.bytes.withBytes { body(partitions.key($0, in: name.database)) }
     }
 
     /// Returns nil if the key does not exist.
@@ -179,7 +189,7 @@ package struct ShardAccess {
     /// `unwatch` must follow.
     package func watch(_ keys: [KeyName]) -> Watch {
         let items = keys.map {
-            Watch.Item(key: $0, partition: partitions.partition(ofSlot: $0.slot), wasThere: contains($0))
+            Watch.Item(key: $0, partition: partitions.partition(ofSlot: placement.slot(of: $0)), wasThere: contains($0))
         }
         let watch = Watch(items: items)
         executor.register(watch)

@@ -1,6 +1,6 @@
 // A key that outlives its request.
 
-internal import ApusProtocol
+public import ApusProtocol
 
 public struct KeyName: Hashable, Sendable {
     public let database: Int
@@ -11,5 +11,8 @@ public struct KeyName: Hashable, Sendable {
         self.database = database
     }
 
-    public var slot: Int { bytes.withBytes { hashSlot(of: $0) } }
+}
+
+extension Placement {
+    public func slot(of key: KeyName) -> Int { key.bytes.withBytes { slot(of: $0, in: key.database) } }
 }

@@ -150,6 +150,8 @@ open class Session {
         static let inTransit = Obstacles(rawValue: 1 << 10)
         /// A `KeyGuard` may withhold keys.
         static let guarded = Obstacles(rawValue: 1 << 27)
+        /// The data of this node have another `Placement` than the cluster.
+        static let misplaced = Obstacles(rawValue: 1 << 28)
         /// Requests are measured for COMMANDLOG, or their keys are counted for HOTKEYS.
         static let measured = Obstacles(rawValue: 1 << 24)
         /// Clients that follow redirections are sent to the primary.

@@ -25,6 +25,13 @@ public final class Transaction {
     /// The database of the last valid SELECT in the queue. It is only recorded for users with limited rights.
     var selectedDatabase: Int?
 
+    /// The placement under which `partitions` were computed; nil after a change of it, or a SELECT.
+    private var placement: Placement?
+    /// Whether all databases were spread all the time.
+    private var isSpread = true
+
+    package init() {}
+
     package var canBeUndone: Bool { queued.allSatisfy(\.command.canBeUndone) }
 
     /// Returns a copy without some commands. It keeps the flags and the partitions of all.
@@ -36,7 +43,32 @@ public final class Transaction {
         return rest
     }
 
-    func append(_ command: Command, _ arguments: Arguments, _ flags: CommandFlags, _ partitions: PartitionSet) {
+    /// Whether `partitions` are right, which were computed for the database before MULTI.
+    func hasPartitions(under present: Placement) -> Bool { placement == present || isSpread && present == .spread }
+
+    /// For a transaction that the gateway has read by itself, and that runs elsewhere.
+    package func append(_ command: Command, _ arguments: Arguments) {
+        append(command, arguments, command.flags, .none, under: .spread)
+    }
+
+    /// Visits each command with its database.
+    package func forEachCall(from database: Int, of databaseCount: Int, _ visit: (Command, Arguments, Int) -> Void) {
+        var database = database
+        for item in queued {
+            visit(item.command, item.arguments.arguments, database)
+            database = item.command.database(after: item.arguments.arguments, selected: database, of: databaseCount)
+        }
+    }
+
+    func append(
+        _ command: Command,
+        _ arguments: Arguments,
+        _ flags: CommandFlags,
+        _ partitions: PartitionSet,
+        under present: Placement
+    ) {
+        let isSame = (queued.isEmpty || placement == present) && !command.traits.contains(.selectsDatabase)
+        (placement, isSpread) = (isSame ? present : nil, isSpread && present == .spread)
         let owned = OwnedArguments(copying: arguments)
         queued.append(Queued(command: command, arguments: owned))
         self.flags.formUnion(flags)

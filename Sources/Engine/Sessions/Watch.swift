@@ -62,11 +62,20 @@ struct WatchRegistry {
         watches[KeyName(key.array, in: database)]?.forEach { $0.markBroken() }
     }
 
+    /// Breaks all watches in some databases.
+    func breakWatches(in databases: DatabaseMask) {
+        for (watched, list) in watches where databases.contains(DatabaseMask(watched.database)) {
+            for watch in list { watch.markBroken() }
+        }
+    }
+
     /// Breaks the watches of the affected keys that exist in a database, or in any database if `database` is nil.
     func breakWatches(of database: Int?, in keyspace: Keyspace, where isAffected: (Key) -> Bool) {
         for (watched, list) in watches where database == nil || watched.database == database {
+            // After a change of the placement, the key of a broken watch may belong to another partition.
+            guard !list.allSatisfy(\.isBroken) else { continue }
             watched.bytes.withBytes { bytes in
-                let key = keyspace.key(bytes)
+                let key = keyspace.key(bytes, in: watched.database)
                 if isAffected(key), keyspace.contains(key, in: watched.database) { list.forEach { $0.markBroken() } }
             }
         }

@@ -84,7 +84,9 @@ extension Executor {
                 keyspace.continueSnapshot(budget: budget, into: batch) { large.append(($0, $1)) }
             }
             for (database, key) in large {
-                key.withBytes { keyspace.preserveHandedOver(core.partitions.key($0), in: database, for: snapshot) }
+                key.withBytes {
+                    keyspace.preserveHandedOver(core.partitions.key($0, in: database), in: database, for: snapshot)
+                }
                 progress = .working
             }
         }
@@ -117,24 +119,26 @@ extension Executor {
     @inline(never)
     func preserveKeys(of command: Command, _ arguments: Arguments) {
         guard !command.runsTransaction else { return }
-        forEachChangedKey(of: command, arguments) { preserveForSnapshot($0, in: $1) }
+        forEachChangedKey(of: command, arguments, in: call.database) { preserveForSnapshot($0, in: $1) }
     }
 
-    private func forEachChangedKey(of command: Command, _ arguments: Arguments, _ body: (Key, _ database: Int) -> Void)
-    {
+    private func forEachChangedKey(
+        of command: Command,
+        _ arguments: Arguments,
+        in database: Int,
+        _ body: (Key, _ database: Int) -> Void
+    ) {
         guard command.mayChangeKeys else { return }
-        let databases =
-            command.usesOtherDatabases ? 0..<core.partitions.databaseCount : call.database..<call.database + 1
-        command.forEachChangedKey(in: arguments) { index in
-            let key = core.partitions.key(arguments[index])
-            for database in databases { body(key, database) }
+        guard !command.usesOtherDatabases else {
+            return core.partitions.forEachKey(of: command, arguments, in: database, body)
         }
+        command.forEachChangedKey(in: arguments) { body(core.partitions.key(arguments[$0], in: database), database) }
     }
 
     /// Whether a command or transaction must wait for a moment, because it may cause copies while many wait to be
     /// written. It waits once, for at most `longestDelay`.
     func waitsForSnapshot(_ work: WorkUnit) -> Bool {
-        guard snapshot?.slowsCommands(at: now) == true, work.contains(where: mayCauseCopies) else { return false }
+        guard snapshot?.slowsCommands(at: now) == true, mayCauseCopies(work) else { return false }
         let session = work.session
         if session.delayEnd == 0 { session.delayEnd = now + Self.longestDelay }
         if now < session.delayEnd { return true }
@@ -142,10 +146,12 @@ extension Executor {
         return false
     }
 
-    private func mayCauseCopies(_ command: Command, _ arguments: Arguments) -> Bool {
+    private func mayCauseCopies(_ work: WorkUnit) -> Bool {
         var causesCopies = false
-        forEachChangedKey(of: command, arguments) { key, database in
-            if call.keyspace(of: key).mayCauseCopies(key, in: database) { causesCopies = true }
+        work.forEachCall(on: self) { command, arguments, database in
+            forEachChangedKey(of: command, arguments, in: database) { key, database in
+                if call.keyspace(of: key).mayCauseCopies(key, in: database) { causesCopies = true }
+            }
         }
         return causesCopies
     }

@@ -73,9 +73,9 @@ public struct KeyProfile: Sendable {
     public var keysByBytes: [(key: [UInt8], weight: UInt64)] { byBytes.first(options.keyCount) }
 
     /// Adds the cost of a command. Each of its keys gets an equal share.
-    fileprivate mutating func add(_ cost: Cost, keys: [Bytes], isSampled: Bool) {
+    fileprivate mutating func add(_ cost: Cost, keys: [Bytes], slot: Int, isSampled: Bool) {
         all.add(cost)
-        guard options.slots?.contains(hashSlot(of: keys[0])) ?? true else { return }
+        guard options.slots?.contains(slot) ?? true else { return }
         selected.add(cost)
         guard isSampled else { return }
         sampled.add(cost)
@@ -155,13 +155,14 @@ public struct KeyMeter {
         var keys: [Bytes] = []
         command.forEachKey(in: arguments) { keys.append(arguments[$0]) }
         guard !keys.isEmpty else { return }
+        let slot = executor.placement.slot(of: keys[0], in: executor.call.database)
         let byteCount = arguments.requestByteCount + max(0, replyByteCount)
         let (cost, now) = (
             KeyProfile.Cost(ticks: ticks, byteCount: UInt64(byteCount)), executor.host.steadyMilliseconds
         )
         let isActive = executor.core.keyProfiler.state.withLock { profile in
             guard profile?.isActive(at: now) == true, let ratio = profile?.options.sampleRatio else { return false }
-            profile?.add(cost, keys: keys, isSampled: executor.meter.drawSample(oneOf: ratio))
+            profile?.add(cost, keys: keys, slot: slot, isSampled: executor.meter.drawSample(oneOf: ratio))
             return true
         }
         if !isActive { publishProfiling() }

@@ -95,7 +95,9 @@ public struct SlotMeter {
 
     private func slot(of command: Command, _ arguments: Arguments) -> Int? {
         var slot: Int?
-        command.forEachKey(in: arguments) { if slot == nil { slot = hashSlot(of: arguments[$0]) } }
+        command.forEachPlacedKey(in: arguments, selected: executor.call.database) {
+            if slot == nil { slot = executor.placement.slot(of: arguments[$0], in: $1) }
+        }
         return slot
     }
 

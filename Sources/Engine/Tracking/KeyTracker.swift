@@ -62,7 +62,7 @@ public final class KeyTracker {
             // If a script reads anything, Redis 7.0 remembers its declared keys.
             let script = executor.isInScript && executor.followsRedis70 ? executor.scriptRunner.run : nil
             let (command, arguments) = (script?.command ?? command, script?.arguments ?? arguments)
-            rememberKeys(of: command, arguments, for: session.sessionAddress)
+            rememberKeys(of: command, arguments, in: script?.database ?? call.database, for: session.sessionAddress)
         }
         if !command.traits.contains(.keepsCaching) { endCaching(session) }
     }
@@ -72,9 +72,9 @@ public final class KeyTracker {
         if session.transaction == nil, !executor.isInTransaction { session.tracking?.isCachingGiven = false }
     }
 
-    func rememberKeys(of command: Command, _ arguments: Arguments, for client: SessionAddress) {
+    func rememberKeys(of command: Command, _ arguments: Arguments, in database: Int, for client: SessionAddress) {
         for index in command.allKeyPositions(in: arguments) {
-            remember(core.partitions.key(arguments[index]), for: client)
+            remember(core.partitions.key(arguments[index], in: database), for: client)
         }
     }
 
@@ -166,7 +166,12 @@ public final class KeyTracker {
     func invalidate(slot: Int) {
         let observers = core.observers[core.partitions.partition(ofSlot: slot)]
         guard !observers.tracked.isEmpty else { return }
-        let keys = observers.tracked.keys { key in key.bytes.withBytes { core.partitions.key($0).slot == slot } }
+        // Tracking knows no databases. Any key of the partition may belong to the database that has this slot.
+        let placement = executor.placement
+        let isOfDatabase = placement.databases.numbers.contains { placement.slot(ofDatabase: $0) == slot }
+        let keys = observers.tracked.keys { key in
+            isOfDatabase || key.bytes.withBytes { core.partitions.key($0, in: 0).slot == slot }
+        }
         for key in keys {
             invalidate(key, observers, changer: nil)
         }

@@ -46,8 +46,10 @@ extension Executor {
 
     /// Makes a waiting client try again if the slot map has changed for one of its keys.
     func signalIfMoved(_ wait: Wait, by map: SlotMap) {
-        let slots = wait.items.map { $0.bytes.withBytes { hashSlot(of: $0) } }
-        guard slots.contains(where: { !map.servesHere($0) && !map.waitsForHandOver($0) }) else { return }
+        let slots = wait.items.map { $0.bytes.withBytes { placement.slot(of: $0, in: wait.database) } }
+        guard isMisplaced(wait) || slots.contains(where: { !map.servesHere($0) && !map.waitsForHandOver($0) }) else {
+            return
+        }
         _ = unblock(wait.session) { wait.signal?.reply.withBytes($0.append) }
     }
 }

@@ -7,17 +7,19 @@ internal import ApusProtocol
 extension Executor {
     /// Whether work must wait because it may touch a key in transit.
     func waitsForTransit(_ work: WorkUnit) -> Bool {
-        if work.contains(where: touchesTransit) { return true }
+        var touches = false
+        work.forEachCall(on: self) { touches = touches || touchesTransit($0, $1, in: $2) }
+        if touches { return true }
         guard case .part(let part) = work.kind else { return false }
         return part.keys.contains { name in
             name.bytes.withBytes { bytes in
-                let key = core.partitions.key(bytes)
+                let key = core.partitions.key(bytes, in: name.database)
                 return observers(of: key).transit.contains(key.hash)
             }
         }
     }
 
-    func touchesTransit(_ command: Command, _ arguments: Arguments) -> Bool {
+    func touchesTransit(_ command: Command, _ arguments: Arguments, in database: Int) -> Bool {
         var touches = false
         if mayTouchAnyKey(command, arguments)
             || command.traits.contains(.awaitsLongCommands) && core.workspaces.areInUse
@@ -26,8 +28,7 @@ extension Executor {
             core.workspaces.pause(at: now)
             return true
         }
-        command.forEachKey(in: arguments) { index in
-            let key = core.partitions.key(arguments[index])
+        core.partitions.forEachKey(of: command, arguments, in: database) { key, _ in
             let observers = core.observers[core.partitions.partition(ofSlot: key.slot)]
             if observers.transit.contains(key.hash) { touches = true }
         }

@@ -86,12 +86,13 @@ extension Executor {
 
     private func serve(_ item: Wait.Item, in partition: Int) {
         item.bytes.withBytes { bytes in
-            let key = core.partitions.key(bytes)
+            let key = core.partitions.key(bytes, in: item.key.database)
+            guard core.partitions.partition(ofSlot: key.slot) == partition else { return }
             let keyspace = call.keyspace(of: key)
             let type = { keyspace.lookUpKey(key, in: item.key.database)?.type }
             var (index, present, signalCount) = (0, type(), 0)
             while let wait = core.observers[partition].waits.wait(at: index, for: item.key, isGone: present == nil) {
-                if present == wait.type || wait.alsoOnDeletion,
+                if present == wait.type || wait.alsoOnDeletion, !isMisplaced(wait),
                     wait.onlySignals
                         ? signal(wait, earlierCount: &signalCount)
                         : tryAgain(wait, item, in: partition, isGone: present != wait.type)
@@ -139,7 +140,9 @@ extension Executor {
         }
         wait.endTrying(isServed: true)
         post(.served(wait, reply: bytes, ticks: ticks), to: wait.session.worker)
-        if wait.tracksKeys { tracker.rememberKeys(of: wait.command, wait.arguments, for: wait.session.sessionAddress) }
+        if wait.tracksKeys {
+            tracker.rememberKeys(of: wait.command, wait.arguments, in: wait.database, for: wait.session.sessionAddress)
+        }
         unlist(.wait(wait))
         return true
     }
@@ -252,13 +255,19 @@ extension Executor {
     public static let roleChangeText =
         "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
 
+    func isMisplaced(_ wait: Wait) -> Bool { wait.databaseSlot != placement.slot(ofDatabase: wait.database) }
+
     /// Ends the wait of a session for keys that this node does not serve any more.
     public func redirectWait(of session: Session) {
         guard let slotMap, case .keys(let wait) = session.suspension, let first = wait.items.first else { return }
         guard !wait.onlySignals else { return signalIfMoved(wait, by: slotMap) }
-        let slot = first.bytes.withBytes { hashSlot(of: $0) }
+        guard !isMisplaced(wait) else {
+            _ = unblock(session) { $0.error("UNBLOCKED the placement of the database has changed") }
+            return
+        }
+        let slot = first.bytes.withBytes { placement.slot(of: $0, in: wait.database) }
         guard !slotMap.waitsForHandOver(slot) else { return }
-        guard allowsCrossSlot || Self.hasOnlyKeys(of: slot, wait.command, wait.arguments) else {
+        guard allowsCrossSlot || hasOnlyKeys(of: slot, wait.command, wait.arguments, in: wait.database) else {
             _ = unblock(session) { $0.error(SlotMap.crossSlotError) }
             return
         }

@@ -38,6 +38,8 @@ public final class Wait: Timed, @unchecked Sendable {
     let items: [Item]
     /// The partitions of all keys of the command, including those that it does not wait for.
     let partitions: PartitionSet
+    /// If `Placement` gives another result by now, the wait is listed in the wrong partitions.
+    let databaseSlot: Int?
     let type: ValueType
     let alsoOnDeletion: Bool
     /// The deadline in steady milliseconds; nil for none.
@@ -84,15 +86,16 @@ public final class Wait: Timed, @unchecked Sendable {
             owned = OwnedArguments(words)
         }
         items = request.keys.map { index in
-            let key = partitions.key(arguments[index])
+            let key = partitions.key(arguments[index], in: session.database)
             let awaited = AwaitedKey(database: session.database, hash: key.hash)
             return Item(key: awaited, bytes: key.bytes.array, partition: partitions.partition(ofSlot: key.slot))
         }
         var needed = PartitionSet.none
         command.forEachKey(in: arguments) { index in
-            needed.insert(partitions.partition(ofSlot: partitions.key(arguments[index]).slot))
+            needed.insert(partitions.partition(ofSlot: partitions.key(arguments[index], in: session.database).slot))
         }
         self.partitions = needed
+        databaseSlot = partitions.placement.slot(ofDatabase: session.database)
         type = request.type
         alsoOnDeletion = request.alsoOnDeletion
         self.signal = signal

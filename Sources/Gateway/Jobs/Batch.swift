@@ -5,6 +5,7 @@
 // - With `gateway-consistency strict`, a command waits for all earlier ones, unless they have gone the same way.
 //   Reads that follow each other leave together, as a `ReadRound`.
 // - A write waits for earlier reads of its slot. Those may have to be repeated, and must not see the write then.
+//   In a single-shard database it does not wait, and a lost read before a write fails with that write.
 // - After a redirect, a lost stream or a new slot map, the batch sends one part at a time. Before that, all parts of a
 //   slot use one stream, whose remote session drops everything after a redirect. So no part overtakes one with the same
 //   key.
@@ -84,6 +85,16 @@ final class Batch: GatewayJob {
         assert(lanes.isEmpty && plan.parts.isEmpty && inFlight.isEmpty)
         self.topology = topology
         progressTime = now
+    }
+
+    /// Lets the owner get the sources that the commands name.
+    func addScripts(of transaction: Transaction, _ gateway: Gateway) {
+        for queued in transaction.queued where queued.command.group == .scripting {
+            for source in gateway.scripts(for: queued.command, queued.arguments.arguments)
+            where !scripts.contains(source) {
+                scripts.append(source)
+            }
+        }
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
@@ -185,11 +196,15 @@ final class Batch: GatewayJob {
             guard requiredStream == nil || isUndone else { return giveUp(nil) }
             let (topology, part) = (client.gateway.topology, plan.parts[index])
             let isStrictRead = plan.isStrictRead(index)
-            if part.keys.count > 1, plan.operations[part.operation].isSplittable, !isStrictRead {
+            let command = plan.operations[part.operation].command
+            // The slots of the parts are outdated. A transaction computes them again.
+            let isMisplaced =
+                topology.placement != plan.placement && command.routing != .watch && (!part.isPiece || isStrictRead)
+            if part.keys.count > 1, plan.operations[part.operation].isSplittable, !isStrictRead, !isMisplaced {
                 plan.splitAgain(index, topology.map, isolating: openSlot.take())
                 isSplitByMove = false
             } else if crossShardJob != nil || exchange(&isUndone, with: false) || exchange(&isSplitByMove, with: false)
-                || isStrictRead && part.isPiece || !topology.areOnOneShard(plan.slots(of: part))
+                || isMisplaced || isStrictRead && part.isPiece || !topology.areOnOneShard(plan.slots(of: part))
             {
                 guard runAcrossShards(client, early) else { return }
                 continue
@@ -211,7 +226,8 @@ final class Batch: GatewayJob {
     private func runAcrossShards(_ client: Forwarder, _ early: ReplyBuffer?) -> Bool {
         let (part, reply) = (plan.parts[nextPart], ReplyBuffer(capacity: 256))
         let command = plan.operations[part.operation].command
-        guard !command.runsTransaction else {
+        let queued = plan.transactions[part.operation]
+        guard !command.runsTransaction || queued != nil else {
             spansShards = true
             giveUp(nil)
             return true
@@ -223,7 +239,8 @@ final class Batch: GatewayJob {
             for lane in lanes { lane.stream.discardReplies() }
         }
         let job =
-            crossShardJob ?? CrossShardJob(command, plan.arguments(of: part), client, hasOwnStreams: !sharesStreams)
+            crossShardJob ?? queued.map { CrossShardJob($0.transaction, client) }
+            ?? CrossShardJob(command, plan.arguments(of: part), client, hasOwnStreams: !sharesStreams)
         crossShardJob = job
         reply.version = client.session.version
         guard job.advance(client, reply) else { return false }
@@ -332,7 +349,11 @@ final class Batch: GatewayJob {
             case .reply(let range) where lanes[lane].leadingCount < plan.parts[index].leadingReplyCount:
                 lanes[lane].leadingCount += 1
                 let reply = stream.received[range]
-                if reply.isError, leadingError == nil { leadingError = reply.headLine.text }
+                guard reply.isError else { break }
+                leadingError = leadingError ?? reply.headLine.text
+                if let queued = plan.transactions[plan.parts[index].operation] {
+                    queued.refusal = queued.refusal ?? reply.headLine.text
+                }
             case .reply(let range):
                 plan.parts[index].state = .answered(lane: lane, range.shifted(by: stream.discardedCount))
                 if plan.parts[index].writes, stream.received[range].isError { hasFailedWrite = true }
@@ -381,12 +402,19 @@ final class Batch: GatewayJob {
         guard redirect.kind == .missingScript else { return }
         let owned = plan.arguments(of: part)
         let source = withExtendedLifetime(owned) { gateway.executor.core.scripts.source(ofScript: owned.arguments[1]) }
-        if let source { scripts = [source] } else { fail(index, .passed(redirect.text)) }
+        if let source {
+            scripts = (plan.transactions.isEmpty ? [] : scripts) + [source]
+        } else {
+            fail(index, .passed(redirect.text))
+        }
     }
 
     private func recover(from ending: CloseReason, on lane: Int, _ gateway: Gateway) {
+        let lastWrite = plan.leavesWhole ? plan.parts[...lanes[lane].last].lastIndex(where: \.writes) ?? -1 : -1
         while case let index = lanes[lane].first, index >= 0 {
             switch ending {
+            case .lost(let reason) where !plan.parts[index].writes && index < lastWrite:
+                fail(index, .unavailable(reason: reason))
             case .lost(let reason) where !plan.parts[index].writes:
                 if takeBackFirst(of: lane) { retries?.note(reason, gateway) }
                 continue

@@ -53,6 +53,13 @@ struct BatchPlan {
 
     /// Whether the commands keep their order, whatever their keys.
     var isStrict = true
+    /// The selected database.
+    var database = 0
+    var placement = Placement.spread
+    /// Whether that is a single-shard database, so that no command waits for an earlier one.
+    var leavesWhole = false
+    /// The MULTIs of a pipeline, by the indices of their operations.
+    private(set) var transactions: [Int: QueuedTransaction] = [:]
     private(set) var operations: [Operation] = []
     /// In the order of their commands.
     var parts: [Part] = []
@@ -93,8 +100,9 @@ struct BatchPlan {
     }
 
     mutating func removeAll() {
-        let keepsCapacity = keys.capacity <= 4096
-        operations.removeAll(keepingCapacity: true)
+        let keepsCapacity = keys.capacity <= 4096 && parts.capacity <= 4096
+        operations.removeAll(keepingCapacity: keepsCapacity)
+        if !transactions.isEmpty { transactions = [:] }
         parts.removeAll(keepingCapacity: keepsCapacity)
         keys.removeAll(keepingCapacity: keepsCapacity)
         requests.clear(keeping: 32 << 10)
@@ -106,19 +114,22 @@ struct BatchPlan {
     mutating func add(_ request: ParsedRequest, isSplittable: Bool, _ gateway: Gateway) {
         let (command, arguments) = (request.command, request.arguments)
         let (range, writes) = (append(request.bytes), command.mayChangeAnything)
-        let isStrictRead = isStrict && command.isPlainRead
+        let isStrictRead = isStrict && !leavesWhole && command.isPlainRead
         if command.keyRange.isSingle {
-            let slot = hashSlot(of: arguments[command.keyRange.first])
+            let slot = placement.slot(
+                of: arguments[command.keyRange.first],
+                in: command.flags.contains(.pubsub) ? 0 : database
+            )
             parts.append(Part(operation: operations.count, request: range, slot: slot, writes: writes))
             return operations.append(
                 Operation(command: command, request: range, isSplittable: false, isStrictRead: isStrictRead)
             )
         }
         let (start, topology) = (keys.count, gateway.topology)
-        command.forEachKey(in: arguments) {
-            keys.append(Key(number: keys.count - start, slot: hashSlot(of: arguments[$0])))
+        topology.placement.forEachSlot(of: command, arguments, in: database) {
+            keys.append(Key(number: keys.count - start, slot: $0))
         }
-        let slot = start < keys.count ? keys[start].slot : topology.homeSlot
+        let slot = start < keys.count ? keys[start].slot : topology.homeSlot(in: database)
         parts.append(
             Part(operation: operations.count, request: range, slot: slot, keys: start..<keys.count, writes: writes)
         )
@@ -144,6 +155,13 @@ struct BatchPlan {
         part.leadingReplyCount = count - 1
         parts.append(part)
         operations.append(Operation(command: command, request: range, isSplittable: false))
+    }
+
+    /// Adds a MULTI whose client waits for the replies of all its requests.
+    mutating func add(_ transaction: Transaction, _ bytes: Bytes, in slot: Int) {
+        transactions[operations.count] = QueuedTransaction(transaction)
+        let writes = transaction.queued.contains { $0.command.mayChangeAnything }
+        add(bytes, count: transaction.queued.count + 2, as: TransactionCommands.exec, slots: [slot], writes: writes)
     }
 
     private func append(_ bytes: Bytes) -> Range<Int> {

@@ -53,6 +53,14 @@ struct BatchReplies {
             let (parts, start) = (plan.partsOfCommand(from: nextPart), output.count)
             guard parts.upperBound <= end, parts.allSatisfy({ plan.parts[$0].isDone }) else { return true }
             guard start < byteLimit else { return false }
+            if !plan.transactions.isEmpty, let queued = plan.transactions[plan.parts[nextPart].operation] {
+                write(queued, in: plan, to: output, gateway, stream: stream)
+                if mayDiscard, case .answered(let lane, let range) = plan.parts[nextPart].state {
+                    Self.discard(range, of: stream(lane))
+                }
+                (byteCount, nextPart) = (byteCount + output.count - start, parts.upperBound)
+                continue
+            }
             if parts.count == 1, case .answered(let lane, let range) = plan.parts[nextPart].state {
                 let stream = stream(lane)
                 let isHuge = range.count > Multiplexer.portion && range.count > stream.received.count / 2
@@ -80,6 +88,22 @@ struct BatchReplies {
             nextPart = parts.upperBound
         }
         return true
+    }
+
+    private mutating func write(
+        _ queued: QueuedTransaction,
+        in plan: BatchPlan,
+        to output: ReplyBuffer,
+        _ gateway: Gateway,
+        stream: (Int) -> LinkStream
+    ) {
+        if case .answered(let lane, let range) = plan.parts[nextPart].state {
+            return queued.write(result: stream(lane).reply(at: range), to: output, ShardAccess(gateway.executor))
+        }
+        let result = ReplyBuffer(capacity: 256)
+        result.version = output.version
+        writeReply(of: nextPart..<nextPart + 1, in: plan, to: result, gateway, stream: stream)
+        withExtendedLifetime(result) { queued.write(result: result.unsent, to: output, ShardAccess(gateway.executor)) }
     }
 
     @inline(__always)

@@ -53,7 +53,8 @@ final class BlockingJob: GatewayJob {
     private var probe: [[UInt8]]?
     /// Nil if the request cannot be split.
     private let layout: KeyLayout?
-    private let slots: [Int]
+    private var slots: [Int]
+    private var placement: Placement
     private let startTime: Int64
     private var groups: [Group] = []
     private var retries: Retries
@@ -75,9 +76,7 @@ final class BlockingJob: GatewayJob {
     init(_ request: ParsedRequest, _ client: Forwarder) {
         command = request.command
         words = request.arguments.arrays
-        var slots: [Int] = []
-        command.forEachKey(in: request.arguments) { slots.append(hashSlot(of: request.arguments[$0])) }
-        self.slots = slots.isEmpty ? [client.gateway.topology.homeSlot] : slots
+        (slots, placement) = (Self.slots(of: command, request.arguments, client), client.gateway.topology.placement)
         layout = command.routing == .together ? nil : KeyLayout(command, request.arguments)
         startTime = client.gateway.now
         retries = Retries(at: client.gateway.now)
@@ -88,6 +87,12 @@ final class BlockingJob: GatewayJob {
         }
         let onlyAsks = client.isIdleConsumer && command.mayChangeAnything && command.routing != .allReady
         for index in groups.indices { groups[index].onlyAsks = onlyAsks }
+    }
+
+    private static func slots(of command: Command, _ arguments: Arguments, _ client: Forwarder) -> [Int] {
+        let (topology, database) = (client.gateway.topology, client.session.database)
+        let slots = topology.placement.slots(of: command, arguments, in: database)
+        return slots.isEmpty ? [topology.homeSlot(in: database)] : slots
     }
 
     func stopWaiting(error: String?) {
@@ -178,6 +183,11 @@ final class BlockingJob: GatewayJob {
 
     private func tryNext(_ client: Forwarder) {
         let gateway = client.gateway
+        if exchange(&placement, with: gateway.topology.placement) != gateway.topology.placement {
+            let owned = OwnedArguments(words)
+            slots = withExtendedLifetime(owned) { Self.slots(of: command, owned.arguments, client) }
+            regroup(client)
+        }
         if groups.contains(where: { $0.state == .untried && !gateway.topology.areOnOneShard($0.keys.map { slots[$0] }) }
         ) {
             regroup(client)

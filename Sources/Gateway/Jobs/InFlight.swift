@@ -19,7 +19,7 @@ struct InFlight {
         guard count > 0 else { return true }
         if isStrict, commonOperation != part.operation, commonLane != lane || part.isPiece { return false }
         if !isStrict, commonLane != lane, hasScript || plan.runsScript(part) { return false }
-        guard part.writes, hasReads else { return true }
+        guard part.writes, hasReads, !plan.leavesWhole else { return true }
         return !isRead(part.slot) && (part.keys.count <= 1 || !plan.slots(of: part).contains(where: isRead))
     }
 

@@ -4,8 +4,10 @@
 // call, as on one server.
 
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusLink
 internal import ApusProtocol
+internal import ApusTransactions
 
 final class ScanJob: GatewayJob {
     private static let stepLimit = 16
@@ -53,8 +55,9 @@ final class ScanJob: GatewayJob {
     private var cursor: PortableCursor { request.words[1].withBytes { PortableCursor($0) } }
 
     private func beginStep(_ client: Forwarder) -> Batch {
-        let batch = client.gateway.takeBatch()
-        request.encoded.withBytes { batch.plan.add($0, as: command, slots: [cursor.slot], writes: false) }
+        let batch = client.gateway.takeBatch(in: client.session.database)
+        let slot = client.gateway.topology.placement.slot(ofDatabase: client.session.database) ?? cursor.slot
+        request.encoded.withBytes { batch.plan.add($0, as: command, slots: [slot], writes: false) }
         self.batch = batch
         stepCount = stepCount + 1
         return batch

@@ -1,6 +1,5 @@
 // Asks other nodes for a command that has begun on this one, as a search does. The client may use any port.
 
-internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
 
@@ -8,17 +7,23 @@ internal import ApusProtocol
 final class ScatterJob: GatewayJob {
     /// Keeps the session of the forwarder alive.
     private let session: Session
-    private let broadcast: Broadcast
+    private let makeJob: (Forwarder) -> any GatewayJob
+    private var job: (any GatewayJob)?
     private let completion: ([UInt8]) -> Void
 
-    init(_ audience: Audience, _ request: [UInt8], _ session: Session, _ completion: @escaping ([UInt8]) -> Void) {
+    init(
+        _ session: Session,
+        _ completion: @escaping ([UInt8]) -> Void,
+        makeJob: @escaping (Forwarder) -> any GatewayJob
+    ) {
         self.session = session
         self.completion = completion
-        broadcast = Broadcast(request, to: audience == .shards ? .shards : .members, .concatenation)
+        self.makeJob = makeJob
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
-        guard broadcast.advance(client, reply) else { return false }
+        job = job ?? makeJob(client)
+        guard job?.advance(client, reply) == true else { return false }
         let answers = reply.unsent.array
         reply.clear()
         client.close()
@@ -26,5 +31,5 @@ final class ScatterJob: GatewayJob {
         return false
     }
 
-    func end(_ client: Forwarder) { broadcast.end(client) }
+    func end(_ client: Forwarder) { job?.end(client) }
 }

@@ -15,7 +15,7 @@ final class SnapshotJob: GatewayJob {
     init(_ transaction: Transaction, _ client: Forwarder) {
         let (gateway, facts) = (client.gateway, ClientFacts(client))
         self.transaction = transaction
-        batch = gateway.takeBatch()
+        batch = gateway.takeBatch(in: client.session.database)
         deadline = gateway.now + Int64(KeyAges.horizonMicroseconds / 1000)
         batch.kind = .snapshot
         for queued in transaction.queued {

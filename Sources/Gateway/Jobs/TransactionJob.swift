@@ -38,7 +38,7 @@ final class WatchJob: GatewayJob {
     private let batch: Batch
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
-        batch = client.gateway.takeBatch()
+        batch = client.gateway.takeBatch(in: client.session.database)
         batch.plan.add(request, isSplittable: true, client.gateway)
     }
 
@@ -81,28 +81,30 @@ final class TransactionJob: GatewayJob {
         var slots = Set(client.watches.streams.keys)
         let requests = ReplyBuffer(capacity: 256)
         self.transaction = transaction
-        batch = client.gateway.takeBatch()
+        batch = client.gateway.takeBatch(in: client.session.database)
         batch.requiredStream = client.watches.streams.first?.value
         requests.append("*1\r\n$5\r\nMULTI\r\n")
         for (index, queued) in transaction.queued.enumerated() {
             let arguments = queued.arguments.arguments
-            queued.command.forEachKey(in: arguments) { slots.insert(hashSlot(of: arguments[$0])) }
             requests.array(arguments.count)
             for position in 0..<arguments.count { requests.bulk(arguments[position]) }
-            for source in client.gateway.scripts(for: queued.command, arguments) where !batch.scripts.contains(source) {
-                batch.scripts.append(source)
-            }
             if queued.command.traits.contains(.selectsDatabase), let database = parseInteger(arguments[1]) {
                 selections.append((index, Int(database)))
             }
         }
         requests.append("*1\r\n$4\r\nEXEC\r\n")
+        batch.addScripts(of: transaction, client.gateway)
+        let (topology, facts) = (client.gateway.topology, ClientFacts(client))
+        transaction.forEachCall(from: facts.database, of: facts.databaseCount) { command, arguments, database in
+            topology.placement.forEachSlot(of: command, arguments, in: database) { slots.insert($0) }
+            if command.coversDatabase, let slot = topology.placement.slot(ofDatabase: database) { slots.insert(slot) }
+        }
         let writes = transaction.queued.contains { $0.command.mayChangeAnything }
         batch.plan.add(
             requests.unsent,
             count: transaction.queued.count + 2,
             as: TransactionCommands.exec,
-            slots: slots.isEmpty ? [client.gateway.topology.homeSlot] : slots.sorted(),
+            slots: slots.isEmpty ? [topology.homeSlot(in: facts.database)] : slots.sorted(),
             writes: writes
         )
     }

@@ -20,6 +20,8 @@ struct ClientFacts: PlanningFacts {
     /// That of the executor, which relies on the plan `here`. The gateway may adopt it a moment later.
     var map: SlotMap { shard.slotMap ?? client.gateway.topology.map }
     var hasSeveralShards: Bool { client.gateway.topology.shards.count > 1 }
+    var database: Int { client.session.database }
+    var databaseCount: Int { client.gateway.executor.databaseCount(for: client.session) }
     var isPerKey: Bool { client.gateway.settings.consistency == .perKey }
     var showsCluster: Bool { client.gateway.showsCluster }
     var transaction: Transaction? { client.session.transaction }

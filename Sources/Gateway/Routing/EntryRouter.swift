@@ -10,7 +10,7 @@ final class EntryRouter: SessionRouter {
     /// Whether remote sessions watch keys for the client.
     private(set) var watchesElsewhere = false
     /// Whether the executor has undone the next request.
-    private var isUndone = false
+    private(set) var isUndone = false
 
     /// It owns the router.
     @safe unowned(unsafe) var client: Forwarder?

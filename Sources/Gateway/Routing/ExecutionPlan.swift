@@ -13,6 +13,9 @@ internal import ApusTransactions
 protocol PlanningFacts {
     var map: SlotMap { get }
     var hasSeveralShards: Bool { get }
+    /// The selected one. In a MULTI, that is the one before it.
+    var database: Int { get }
+    var databaseCount: Int { get }
     /// Whether `gateway-consistency` is `per-key`.
     var isPerKey: Bool { get }
     /// Whether commands about the server cover all members.
@@ -70,6 +73,7 @@ enum ExecutionPlan: Equatable {
         case .watch: self = mayStay && facts.transaction != nil ? .here : .watch
         case .cursor: self = .scan
         case .nodes(let merge): self = .members(merge)
+        case .shards where command.coversDatabase && facts.databaseSlot != nil: self = .forward
         case .shards(let merge):
             let isAtomic = command.flags.contains(.write) && facts.hasSeveralShards
             self = isAtomic ? .transaction(TransactionKind(of: command, arguments, under: facts.map)) : .shards(merge)
@@ -111,15 +115,17 @@ enum ExecutionPlan: Equatable {
         }
         let (calls, watchedSlots) = (transaction.calls.lazy.filter { !$0.command.setsCaching }, facts.watchedSlots)
         let findsKeys = progress == .undone || facts.expectsOtherShards(transaction)
+        let changesSlots =
+            facts.map.placement != .spread && calls.contains { $0.command.traits.contains(.selectsDatabase) }
         if transaction.isAborted {
             self = .refuse(error: Self.abortText + " previous errors.")
-        } else if progress == .none, !findsKeys, watchedSlots.isEmpty, calls.allSatisfy(facts.staysHereInQueue) {
+        } else if progress == .none, !findsKeys, !changesSlots, watchedSlots.isEmpty,
+            calls.allSatisfy(facts.staysHereInQueue)
+        {
             self = .here
         } else if let command = calls.first(where: { $0.command.needsOwnConnection })?.command {
             self.init(refusing: command, "The gateway cannot forward", "with a transaction")
-        } else if !findsKeys, !(facts.hasSeveralShards && calls.contains { $0.command.needsAllShards }),
-            !facts.spansShards(calls, and: watchedSlots)
-        {
+        } else if !findsKeys, !facts.spansShards(calls, and: watchedSlots) {
             self = .forward
         } else if watchedSlots.isEmpty, calls.allSatisfy(facts.fitsReadRound) {
             self = .readRound
@@ -150,6 +156,10 @@ enum ExecutionPlan: Equatable {
 }
 
 extension PlanningFacts {
+    /// The slot of all keys of the selected database; nil if that is spread.
+    @inline(__always)
+    var databaseSlot: Int? { database == 0 ? nil : map.placement.slot(ofDatabase: database) }
+
     /// Whether each shard runs its part of a call without a transaction.
     func splits(_ command: Command, _ arguments: Arguments) -> Bool {
         guard command.routing == .allReady else {
@@ -161,7 +171,8 @@ extension PlanningFacts {
 
     @inline(__always)
     fileprivate func staysHere(_ command: Command, _ arguments: Arguments) -> Bool {
-        mayUseOwnKeys(for: command) && map.servesKeys(of: command, arguments) && !expectsOtherShards(command, arguments)
+        mayUseOwnKeys(for: command) && map.servesKeys(of: command, arguments, in: database)
+            && !expectsOtherShards(command, arguments)
     }
 
     fileprivate func staysHereInQueue(_ call: (command: Command, arguments: Arguments)) -> Bool {
@@ -197,8 +208,19 @@ extension PlanningFacts {
             owner = .some(next)
         }
         slots.forEach(add)
+        var database = database
         for (command, arguments) in calls where !spans {
-            command.forEachKey(in: arguments) { if !spans { add(hashSlot(of: arguments[$0])) } }
+            if command.coversDatabase, let slot = map.placement.slot(ofDatabase: database) {
+                add(slot)
+            } else if command.needsAllShards {
+                spans = hasSeveralShards
+            }
+            command.forEachPlacedKey(in: arguments, selected: database) {
+                if !spans { add(map.placement.slot(of: arguments[$0], in: $1)) }
+            }
+            if command.keys.isEmpty {
+                database = command.database(after: arguments, selected: database, of: databaseCount)
+            }
         }
         return spans
     }
@@ -209,7 +231,7 @@ extension PlanningFacts {
         let does =
             command.flags.contains(.runsScript)
             ? hasCrossedShards(command, arguments) : command.reachesOtherSlots(arguments)
-        return does && map.sendsScriptsAcrossShards
+        return does && map.sendsScriptsAcrossShards && databaseSlot == nil
     }
 
     /// The same for a MULTI. One shard could not undo all commands beside a script, and has only a part of an index.

@@ -36,7 +36,8 @@ final class RemoteRouter: SessionRouter {
 
     func place(_ command: Command, _ arguments: Arguments) -> CommandPlacement {
         guard let map = shard.slotMap, needsOwner(command) else { return .here }
-        let placement = map.servesKeys(of: command, arguments) ? .here : place(command, arguments, by: map)
+        let placement =
+            map.servesKeys(of: command, arguments, in: session.database) ? .here : place(command, arguments, by: map)
         guard placement == .here else { return placement }
         if shard.lacksScript(for: command, session) {
             return answer(command, with: Redirect(.missingScript, ScriptRegistry.missingText))
@@ -110,7 +111,7 @@ final class RemoteRouter: SessionRouter {
     }
 
     private func place(_ command: Command, _ arguments: Arguments, by map: SlotMap) -> CommandPlacement {
-        let slots = shard.slots(of: command, arguments, session)
+        let (slots, placement) = (shard.slots(of: command, arguments, session), shard.placement)
         guard map.isPrimary else {
             // A replica may know its successor before the entry node does.
             let moved = slots.first.flatMap { slot in map.owner(of: slot).map { Redirect(.moved($0), slot: slot, map) }
@@ -122,9 +123,20 @@ final class RemoteRouter: SessionRouter {
             guard expected != map.servedSlots else { return .here }
             return answer(command, with: Redirect(.unavailable, "the nodes do not agree on their slots yet"))
         }
-        if command.routing == .cursor { return place(command, at: PortableCursor(arguments[1]), by: map) }
+        if command.routing == .cursor {
+            let cursor = PortableCursor(arguments[1], databaseSlot: placement.slot(ofDatabase: session.database))
+            return place(command, at: cursor, by: map)
+        }
+        // The entry node takes these for single-shard databases. A transaction can ask further shards.
+        for database in map.placementRule?.version ?? 0 > 0
+            ? shard.coveredDatabases(of: command, arguments, session) : []
+        {
+            let slot = placement.slot(ofDatabase: database)
+            guard !(slot.map(map.servesHere) ?? map.ownsAllSlots) else { continue }
+            return answer(command, with: Redirect(.splitSlot, slot: slot ?? 0))
+        }
 
-        let watched = command.runsTransaction ? session.watchedKeys.map(\.slot) : []
+        let watched = command.runsTransaction ? session.watchedKeys.map(placement.slot(of:)) : []
         if map.hasWaitingSlots, (slots + watched).contains(where: map.waitsForHandOver) { return .busy }
         // A change of a watched key may have happened elsewhere.
         if let slot = watched.first(where: { !map.servesHere($0) }) {

@@ -97,7 +97,7 @@ struct RunFinder {
         else { return false }
         var (first, spans, fits) = ((slot: Int, owner: NodeIndex)?.none, false, true)
         command.forEachKey(in: arguments) { position in
-            let slot = hashSlot(of: arguments[position])
+            let slot = gateway.topology.placement.slot(of: arguments[position], in: client.session.database)
             guard fits, let owner = gateway.topology.map.owner(of: slot), takesRuns(owner),
                 !isContended(arguments[position])
             else { return fits = false }
@@ -120,6 +120,6 @@ struct RunFinder {
     }
 
     private func isContended(_ key: Bytes) -> Bool {
-        gateway.runObstacles.hasKeys && gateway.runObstacles.excludes(key: shard.partitions.key(key).hash)
+        gateway.runObstacles.hasKeys && gateway.runObstacles.excludes(key: shard.partitions.hash(of: key))
     }
 }

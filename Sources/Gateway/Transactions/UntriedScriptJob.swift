@@ -3,8 +3,8 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusLink
 internal import ApusProtocol
-internal import ApusTransactions
 
 final class UntriedScriptJob: GatewayJob {
     private var job: any GatewayJob
@@ -18,12 +18,13 @@ final class UntriedScriptJob: GatewayJob {
             makeForwardedJob = { TransactionJob.make(.forward, for: transaction, $0) }
             return
         }
-        let (command, bytes) = (request.command, request.bytes.array)
-        let slots = command.allKeyPositions(in: request.arguments).map { hashSlot(of: request.arguments[$0]) }
+        let (command, words) = (request.command, OwnedArguments(copying: request.arguments))
         makeForwardedJob = { client in
-            let batch = client.gateway.takeBatch()
-            let slots = slots.isEmpty ? [client.gateway.topology.homeSlot] : slots
-            bytes.withBytes { batch.plan.add($0, as: command, slots: slots, writes: command.mayChangeAnything) }
+            let batch = client.gateway.takeBatch(in: client.session.database)
+            Request(words: words.arguments.arrays).encoded.withBytes {
+                let request = ParsedRequest(command: command, arguments: words.arguments, bytes: $0, end: 0)
+                batch.plan.add(request, isSplittable: false, client.gateway)
+            }
             return batch
         }
     }

@@ -8,17 +8,25 @@ struct KeyLocator {
     /// The number of slots minus one.
     let slotMask: Int
     let usesHashSlots: Bool
+    /// The tables keep it alive. A strong reference would cost each copy of the locator a retain.
+    @safe unowned(unsafe) let cell: PlacementCell
 
-    init(seed: UInt64, slotMask: Int, usesHashSlots: Bool) {
+    init(seed: UInt64, _ tables: TableArray, usesHashSlots: Bool) {
         hasher = KeyHasher(seed: seed)
-        self.slotMask = slotMask
+        slotMask = tables.slotMask
+        cell = tables.placement
         self.usesHashSlots = usesHashSlots
     }
 
     @inline(__always)
-    func key(_ bytes: Bytes) -> Key {
+    func key(_ bytes: Bytes, in database: Int) -> Key {
         let hash = hasher.hash(of: bytes)
-        return Key(bytes: bytes, hash: hash, slot: usesHashSlots ? hashSlot(of: bytes) : slotOutsideCluster(of: hash))
+        guard usesHashSlots else { return Key(bytes: bytes, hash: hash, slot: slotOutsideCluster(of: hash)) }
+        return Key(
+            bytes: bytes,
+            hash: hash,
+            slot: database == 0 ? hashSlot(of: bytes) : cell.slot(of: bytes, in: database)
+        )
     }
 
     /// The slot of a key outside a cluster. It uses other bits of the hash than a table does.

@@ -34,14 +34,18 @@ public final class Partitions: @unchecked Sendable {
         hugePages: Bool = false
     ) {
         let tables = TableArray(databaseCount: databaseCount, slotCount: usesHashSlots ? slotCount : count)
-        let locator = KeyLocator(seed: seed, slotMask: tables.slotMask, usesHashSlots: usesHashSlots)
+        let locator = KeyLocator(seed: seed, tables, usesHashSlots: usesHashSlots)
         self.init(count, isShared: isShared, tables, locator, BoxCensus(), random: ~seed, hugePages: hugePages)
     }
 
     /// Creates a single partition that is not part of `others`, but in which keys have the same hashes and slots. Only
     /// one thread at a time may use it.
     public convenience init(besides others: Partitions) {
-        let tables = TableArray(databaseCount: others.databaseCount, slotCount: others.locator.slotMask + 1)
+        let tables = TableArray(
+            databaseCount: others.databaseCount,
+            slotCount: others.locator.slotMask + 1,
+            placement: others.placementCell
+        )
         self.init(1, isShared: false, tables, others.locator, others.census, random: 0, hugePages: false)
     }
 
@@ -91,7 +95,20 @@ public final class Partitions: @unchecked Sendable {
 
     /// Computes the hash and the slot of `bytes`.
     @inline(__always)
-    public func key(_ bytes: Bytes) -> Key { locator.key(bytes) }
+    public func key(_ bytes: Bytes, in database: Int) -> Key { locator.key(bytes, in: database) }
+
+    /// The hash of a key is the same in all databases.
+    @inline(__always)
+    public func hash(of key: Bytes) -> UInt64 { locator.hasher.hash(of: key) }
+
+    public var placementCell: PlacementCell { locator.cell }
+    public var placement: Placement { @inline(__always) get { locator.cell.placement } }
+
+    /// Computes the slot of a prepared key again, for another database or placement.
+    public func relocate(_ place: KeyBatch.Index, of keys: KeyBatch, in database: Int) {
+        guard locator.usesHashSlots, let key = keys[place] else { return }
+        unsafe keys.base[place.index].slot = placement.slot(of: key.bytes, in: database)
+    }
 
     // MARK: Locking
 
@@ -147,7 +164,7 @@ public final class Partitions: @unchecked Sendable {
         let (locator, base, count) = unsafe (locator, keys.base, keys.count)
         var set = PartitionSet.none
         for index in 0..<count {
-            unsafe base[index] = locator.key(base[index].bytes)
+            unsafe base[index] = locator.key(base[index].bytes, in: database)
             set.insert(partition(ofSlot: unsafe base[index].slot))
         }
         #if !DEBUG  // Reads the tables without their locks. Prefetching an outdated address does no harm.

@@ -10,13 +10,16 @@ final class TableArray {
     private let base: UnsafeMutablePointer<Table>
     private let byteCount: Int
     let databaseCount: Int
+    /// Says in which table a key belongs.
+    let placement: PlacementCell
     /// The number of databases, including the staged and the retired ones.
     let totalCount: Int
     /// The number of slots minus one.
     let slotMask: Int
 
     /// - Parameter slotCount: a power of two.
-    init(databaseCount: Int, slotCount: Int) {
+    init(databaseCount: Int, slotCount: Int, placement: PlacementCell? = nil) {
+        self.placement = placement ?? PlacementCell(databaseCount: databaseCount)
         precondition(databaseCount > 0, "a keyspace needs at least one database")
         self.databaseCount = databaseCount
         slotMask = slotCount - 1

@@ -27,7 +27,7 @@ enum ClusterSlotCommands {
         syntax: "<key>"
     ) { call throws(CommandError) in
         try call.requireCluster()
-        call.reply.integer(hashSlot(of: call.arguments[2]))
+        call.reply.integer(call.executor.placement.slot(of: call.arguments[2], in: call.database))
     }
 
     private static func listed(_ call: Call) throws(ClusterError) -> [Int] {

@@ -138,7 +138,7 @@ enum MigrateCommand {
         call.database = database
         for (index, keyCopy) in departure.transfer.keyCopies.enumerated() {
             keyCopy.key.withBytes { bytes in
-                let key = executor.core.partitions.key(bytes)
+                let key = executor.core.partitions.key(bytes, in: database)
                 if removed.contains(index) { executor.preserve(key, in: database) }
                 if removed.contains(index), call.keyspace(of: key).remove(key, in: database, lazily: true) {
                     call.didChange(key, .deleted)

@@ -36,8 +36,13 @@ enum EverywhereCommand {
         if let refusal = call.executor.access.accessRefusal(of: command, inner, call.session, in: .toplevel) {
             return call.reply.error(refusal)
         }
+        if command.name == "config|set", try PlacementCommands.change(inner, for: call, writeSuccess: writeOwners) {
+            return
+        }
         do throws(SharedChange.Invalid) {
-            share(try SharedChange(command, inner, call.executor), for: call) { write($1, to: $2) }
+            share(try SharedChange(command, inner, call.executor), for: call) {
+                write(confirmed: $1.confirmed, $1, to: $2)
+            }
         } catch {
             call.reply.error(error.text)
         }
@@ -112,9 +117,15 @@ enum EverywhereCommand {
         }
     }
 
-    private static func write(_ report: SharingReport, to reply: ReplyBuffer) {
+    /// The owners of slots have committed a new placement, and all other members follow them.
+    @Sendable private static func writeOwners(of map: SlotMap, to reply: ReplyBuffer) {
+        let owners = Set((0..<slotCount).compactMap(map.owner))
+        write(confirmed: map.members.filter { owners.contains($0.index) }.map(\.id), SharingReport(), to: reply)
+    }
+
+    private static func write(confirmed: [NodeID], _ report: SharingReport, to reply: ReplyBuffer) {
         reply.map(3)
-        for (name, nodes) in [("confirmed", report.confirmed), ("pending", report.pending)] {
+        for (name, nodes) in [("confirmed", confirmed), ("pending", report.pending)] {
             reply.bulk(name)
             reply.array(nodes.count)
             for node in nodes { reply.bulk(node.description) }

@@ -21,7 +21,7 @@ enum GatewayCommands {
 
     private static func ownVariant(of command: Command) -> Command? {
         switch command.name {
-        case "cluster", "cluster|transactions", "cluster|relay": return nil
+        case "cluster", "cluster|transactions", "cluster|relay", "cluster|place": return nil
         case _ where command.group == .cluster, "trimslots":
             return refusal(of: command, "ERR This instance has cluster support disabled")
         case "sync", "psync", "replconf":
@@ -75,6 +75,7 @@ enum GatewayCommands {
 
     private static func configSet(_ original: Command) -> Command {
         Command(variantOf: original) { call throws(CommandError) in
+            guard try !PlacementCommands.change(call.arguments, for: call) else { return }
             let directives = stride(from: 2, to: call.arguments.count, by: 2).map {
                 Directive.named(call.arguments[$0].text.lowercased())
             }

@@ -235,5 +235,5 @@ public final class TestNode {
 
 extension Partitions {
     /// Returns a key with the hash and the slot of `text`. Do not read its bytes, because they point to freed memory.
-    public func key(of text: String) -> Key { Array(text.utf8).withBytes { key($0) } }
+    public func key(of text: String) -> Key { Array(text.utf8).withBytes { key($0, in: 0) } }
 }

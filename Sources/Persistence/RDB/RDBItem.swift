@@ -104,7 +104,7 @@ public struct RDBKey: Sendable {
         }
         let database = isStaged ? keyspace.staged(database) : database
         return try withName { (name) throws(RDBFileError) in
-            let key = keyspace.key(name)
+            let key = keyspace.key(name, in: database)
             guard !keyspace.contains(key, in: database, writing: true) else { return .duplicate }
             guard let entry = try decode(name, in: keyspace, isLastUse: isLastUse) else { return .empty }
             keyspace.attachNew(entry, as: key, in: database)

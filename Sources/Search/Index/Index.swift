@@ -184,7 +184,7 @@ final class Index: @unchecked Sendable {
         }
         for name in due {
             name.withBytes { name in
-                let key = call.key(of: name)
+                let key = call.key(of: name, in: 0)
                 let entry = call.keyspace(of: key).storedEntry(of: key, in: 0)
                 if entry?.isLent != true { update(key, to: entry, in: call.keyspace(of: key)) }
             }

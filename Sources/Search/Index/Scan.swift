@@ -42,7 +42,7 @@ struct Scan {
         }
         lentKeys.removeAll { name in
             name.withBytes { name in
-                let key = call.key(of: name)
+                let key = call.key(of: name, in: 0)
                 guard let entry = call.keyspace(of: key).storedEntry(of: key, in: 0) else { return true }
                 if !entry.isLent { visit(entry, call.keyspace(of: key)) }
                 return !entry.isLent

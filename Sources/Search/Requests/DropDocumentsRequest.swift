@@ -20,7 +20,7 @@ struct DropDocumentsRequest: IndexRequest {
         if let allows = call.executor.keyFilter(writing: true), !names.allSatisfy({ $0.withBytes(allows) }) {
             throw SearchError("NOPERM No permissions to access a key")
         }
-        for name in names { name.withBytes { call.removeDocument(call.key(of: $0)) } }
+        for name in names { name.withBytes { call.removeDocument(call.key(of: $0, in: 0)) } }
         call.propagateNothingElse()
         return ShardResult()
     }

@@ -105,7 +105,7 @@ private struct Reading {
         var row = rest[rest.startIndex]
         let name = row.key
         return try name.withBytes { name -> Int? in
-            let key = call.key(of: name)
+            let key = call.key(of: name, in: 0)
             let keyspace = call.keyspace(of: key)
             // A document that queries read often becomes hot.
             keyspace.thaw(key, in: 0)

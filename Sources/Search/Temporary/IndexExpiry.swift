@@ -167,7 +167,7 @@ final class IndexExpiry: Sendable {
         let (shard, map) = (ShardAccess(executor), executor.core.conditions.current.slotMap)
         for name in names {
             name.withBytes { bytes in
-                let key = call.key(of: bytes)
+                let key = call.key(of: bytes, in: 0)
                 guard map?.isMine(key.slot) != false,
                     call.keyspace(of: key).storedEntry(of: key, in: 0)?.isLent == false,
                     map == nil || !isWithheld(name, shard, executor.core)
@@ -180,7 +180,7 @@ final class IndexExpiry: Sendable {
     private static func isWithheld(_ key: [UInt8], _ shard: ShardAccess, _ core: Core) -> Bool {
         let words = OwnedArguments([Array("FT.DEL"), [], key])
         defer { extendLifetime(words) }
-        return core.keyGuards.contains { $0.withholdsKeys(of: DocumentCommands.delete, words.arguments, shard) }
+        return core.keyGuards.contains { $0.withholdsKeys(of: DocumentCommands.delete, words.arguments, in: 0, shard) }
     }
 }
 

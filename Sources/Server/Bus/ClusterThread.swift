@@ -180,6 +180,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private func reportPosition() {
         let status = node.replication.status  // This comes first, so that the offset is not older.
         let offset = announcedOffset(status)
+        state.handle(.placement(node.placement.report), at: now)
         state.handle(.holdsKeys(node.core.occupancy.hasKeys), at: now)
         state.handle(.history(ReplicationHistory.number(of: node.storage.changeLog.history.id)), at: now)
         state.handle(.replicationOffset(offset), at: now)

@@ -162,6 +162,10 @@ final class SlotExportConversation {
         snapshot = thread
         thread.start(
             atStart: { executor in
+                // Only a target that knows this record gets slots of such a cluster.
+                if executor.placement != .spread {
+                    output.preamble = ChangeGroup.command([Array("PING".utf8), executor.placementRule.record])
+                }
                 export.migration.move(to: .sendsSnapshot)
                 export.isRecording.store(true, ordering: .relaxed)
                 migrations.changes.add(export)

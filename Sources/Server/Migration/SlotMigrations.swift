@@ -40,7 +40,7 @@ package final class SlotMigrations: Sendable {
         closeSource: @escaping @Sendable (SlotMigration, Executor) -> Void
     ) {
         (self.replication, self.adoptSource, self.closeSource) = (replication, adoptSource, closeSource)
-        changes = SlotChangeFeed(replication.core.table)
+        changes = SlotChangeFeed(replication.core)
     }
 
     var storage: Storage { replication.storage }
@@ -173,16 +173,29 @@ package final class SlotMigrations: Sendable {
 
     // MARK: Events that end migrations
 
-    /// Passes changes to the exports. A flush such as FLUSHALL ends all migrations. Partitions are locked.
+    /// Passes changes to the exports. A flush ends the migrations of its slots. Partitions are locked.
     func record(_ effects: Effects) {
-        let isFlush = changes.record(effects)
-        guard isFlush else { return }
-        let message = "Data was flushed"
+        for change in changes.record(effects) {
+            if case .everything(let slots) = change {
+                endMigrations(flushed: slots)
+            } else {
+                endExports(of: 0..<slotCount, because: "The placement of the databases has changed")
+            }
+        }
+    }
+
+    private func endExports(of slots: Range<Int>, because message: String) {
         // Granted slots may have their new owner already.
-        for migration in all where migration.isExport && migration.current != .isGranted {
+        for migration in all
+        where migration.isExport && migration.current != .isGranted && slots.contains(where: migration.slots.contains) {
             end(migration, .failed, message)
         }
-        for migration in imports {
+    }
+
+    private func endMigrations(flushed slots: Range<Int>) {
+        let message = "Data was flushed"
+        endExports(of: slots, because: message)
+        for migration in imports where slots.contains(where: migration.slots.contains) {
             abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true)
             cluster?.tell { $0.state.giveUpImport(migration.name) }
         }

@@ -11,6 +11,8 @@ final class SlotSnapshotOutput: SnapshotDestination, @unchecked Sendable {
     private let transport: Transport
     private let timeoutMilliseconds: Int32
     let slotTarget: SlotEncoder.Target?
+    /// The commands before the first key. They are set when the snapshot begins.
+    var preamble: [UInt8] = []
     private(set) var byteCount = 0
     private(set) var failure: SystemError?
 
@@ -25,6 +27,7 @@ final class SlotSnapshotOutput: SnapshotDestination, @unchecked Sendable {
     deinit { if transport.file >= 0 { close(transport.file) } }
 
     func write(_ bytes: Bytes) {
+        writePreamble()
         guard failure == nil else { return }
         byteCount += bytes.count
         do throws(SystemError) {
@@ -34,5 +37,10 @@ final class SlotSnapshotOutput: SnapshotDestination, @unchecked Sendable {
         }
     }
 
-    func complete() throws(SystemError) { if let failure { throw failure } }
+    func complete() throws(SystemError) {
+        writePreamble()
+        if let failure { throw failure }
+    }
+
+    private func writePreamble() { if !preamble.isEmpty { exchange(&preamble, with: []).withBytes(write) } }
 }

@@ -13,8 +13,8 @@ extension Node: StorageHost {
     func markReceivedPosition(_ executor: Executor) { executor.worker.markReceivedPosition() }
     func replayDidFail(_ executor: Executor) { executor.worker.changeDidFail(of: nil) }
     func recordForMigrations(_ effects: Effects) { slotMigrations.record(effects) }
-    func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? {
-        slotMigrations.changes.movingKeys(ofSpanning: command)
+    func movingKeys(ofSpanning command: Bytes, in database: Int) -> [KeyName] {
+        slotMigrations.changes.movingKeys(ofSpanning: command, in: database)
     }
     var slotImports: [String] { slotMigrations.facts }
 

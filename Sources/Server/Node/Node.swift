@@ -80,6 +80,7 @@ package final class Node: @unchecked Sendable {
     package let peakMemory = Atomic<Int>(0)
 
     private let lastClientID: Atomic<Int64>
+    package let placement: PlacementKeeper
     package let memberCounters = MemberCounters()
     private let clientCount = Atomic<Int>(0)
     private let lastWorker = Atomic<Int>(0)
@@ -106,6 +107,7 @@ package final class Node: @unchecked Sendable {
         storagePollers = (try .needed(), try .needed())
         migrationThread = MigrationThread(try .needed())
         cluster = configuration.isClusterEnabled ? ClusterPort(try .needed()) : nil
+        placement = PlacementKeeper(configuration)
         core = Core(
             table: table,
             ticks: .processor,

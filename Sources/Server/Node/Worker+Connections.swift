@@ -189,7 +189,12 @@ extension Worker {
         if client.input.isEmpty {
             count = unsafe client.receive(into: readBuffer, capacity: wanted)
             if count > 0 { received(client, count, wanted: wanted) }
-            if count > 0 { runFresh(client, unsafe Bytes(base: readBuffer, count: count)) }
+            if count == wanted, client.isRouted, client.database != 0 {
+                client.input.append(unsafe Bytes(base: readBuffer, count: count))
+                runKept(client)
+            } else if count > 0 {
+                runFresh(client, unsafe Bytes(base: readBuffer, count: count))
+            }
         } else {
             client.input.reserve(max(wanted, client.partial.room(having: client.input.count)))
             // The memory is counted now, because the read may find nothing, and bytes are removed after they have run.
@@ -265,6 +270,10 @@ extension Worker {
 
     /// Runs the requests in the client's own query buffer.
     private func runKept(_ client: Client) {
+        // Each part of a pipeline in a single-shard database would wait for the write quorum.
+        if client.isRouted, let gateway {
+            fillInput(of: client, upTo: gateway.wantedInputByteCount(in: client.database))
+        }
         let (consumed, interruption) = run(client, client.input.bytes)
         // Closing frees the query buffer. The primary's connection is closed if a confirmation cannot be sent.
         guard !client.isClosed else { return executor.reply.clear() }

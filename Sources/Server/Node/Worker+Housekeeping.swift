@@ -71,7 +71,10 @@ extension Worker {
             // The pause outlasts the next tick, which may be late.
             node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
             executor.endDuePauses()
-            if core.isClusterEnabled { tendTransactions() }
+            if core.isClusterEnabled {
+                tendTransactions()
+                node.placement.tend(node, executor)
+            }
             core.keyAges.endIfIdle(executor)
             executor.resumeRetries()
             for state in core.featureStates { state.tick(executor.call) }

@@ -47,7 +47,7 @@ extension Worker {
         guard !current.migration.hasEnded else { return }
         for (name, database, note) in notes {
             name.withBytes { bytes in
-                let key = core.partitions.key(bytes)
+                let key = core.partitions.key(bytes, in: database)
                 guard current.migration.slots.contains(key.slot) else { return }
                 executor.withPartitions(.only(core.partitions.partition(ofSlot: key.slot))) {
                     let keyspace = executor.call.keyspace(of: key)

@@ -175,6 +175,7 @@ package final class Worker: @unchecked Sendable {
         agenda.noteHandledConditions(version: core.conditions.version)
         executor.learnConditions()  // An idle worker would otherwise join a snapshot only at its next tick.
         if core.isClusterEnabled {
+            if index == 0 { node.placement.tend(node, executor) }
             executor.broker.endLostSubscriptions()
             updateCensus()
             gateway?.conditionsDidChange()

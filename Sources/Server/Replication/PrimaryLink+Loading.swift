@@ -124,6 +124,7 @@ extension PrimaryLink {
                     executor.core.transactions, storage.loading.withLock { exchange(&$0.stagedRecords, with: []) }
                 )
                 transactions.removeAll(at: executor.now)
+                executor.adopt(executor.core.partitions.placementCell.stagedRule)
                 for record in records { transactions.apply(record, at: executor.now) }
                 for keyspace in executor.call.keyspaces {
                     keyspace.adoptStaged(lazily: configuration.replicaFlushesLazily)

@@ -198,8 +198,8 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     package var isMovingSlots: Bool { isMigrating.load(ordering: .relaxed) }
 
-    package func movingKeys(ofSpanning command: Bytes) -> (keys: [[UInt8]], isInAnyDatabase: Bool)? {
-        host.movingKeys(ofSpanning: command)
+    package func movingKeys(ofSpanning command: Bytes, in database: Int) -> [KeyName] {
+        host.movingKeys(ofSpanning: command, in: database)
     }
 
     package func record(_ effects: Effects) {

@@ -74,7 +74,7 @@ package final class UnsavedKeys: KeyGuard {
                     continue
                 }
                 if command.flags.contains(.write), command.keys.isEmpty, command.group != .scripting { return nil }
-                command.forEachChangedKey(in: arguments) { hashes.append(context.partitions.key(arguments[$0]).hash) }
+                command.forEachChangedKey(in: arguments) { hashes.append(context.partitions.hash(of: arguments[$0])) }
             }
         }
         return withExtendedLifetime(requests) { hashes }
@@ -89,14 +89,16 @@ package final class UnsavedKeys: KeyGuard {
         return verdict(on: hashes)
     }
 
-    package func withholdsKeys(of command: Command, _ arguments: Arguments, _ shard: ShardAccess) -> Bool {
+    package func withholdsKeys(of command: Command, _ arguments: Arguments, in database: Int, _ shard: ShardAccess)
+        -> Bool
+    {
         // A write that gets this far belongs to work that was admitted before the failure, and must be completed.
         guard shard.hasUnsavedChanges, !command.flags.contains(.write) else { return false }
         return verdict(on: hashes(of: command, arguments)) == .refuse(Self.refusal)
     }
 
     private func hashes(of command: Command, _ arguments: Arguments) -> [UInt64] {
-        command.allKeyPositions(in: arguments).map { context.partitions.key(arguments[$0]).hash }
+        command.allKeyPositions(in: arguments).map { context.partitions.hash(of: arguments[$0]) }
     }
 
     private func verdict(on hashes: [UInt64]) -> Verdict {

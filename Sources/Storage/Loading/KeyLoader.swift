@@ -30,6 +30,7 @@ package final class KeyLoader {
     private var batches: [Batch]
     private var delayedKeyCount = 0
     private var hasRedisHistory = true
+    private var hasPlacement = false
     private var skippedModules: Set<String> = []
     /// The database that is being read, and its number of keys in the file divided by the number of partitions.
     private var expected = (database: 0, keyCount: 0)
@@ -60,7 +61,9 @@ package final class KeyLoader {
             for state in storage.core.featureStates { state.load(cache: value) }
         case .fact(let name, _) where name.text == DumpHeader.apusVersion: hasRedisHistory = false
         case .fact(let name, _) where name.text == DumpHeader.redisHistory: hasRedisHistory = true
-        case .end: storage.mayReplicateRedis.store(hasRedisHistory, ordering: .relaxed)
+        case .end:
+            try place(by: .initial)
+            storage.mayReplicateRedis.store(hasRedisHistory, ordering: .relaxed)
         case .database(let database): expected = (database, 0)
         case .sizes(let keyCount, _): expected.keyCount = keyCount / batches.count
         case .fact(let name, let value) where name.text == "used-mem":
@@ -82,8 +85,9 @@ package final class KeyLoader {
             storage.loading.withLock { $0.slotImports.append("\(notice.name) \(notice.ranges)") }
         case .fact(let name, let value) where name.text == OpenSlots.fieldName:
             storage.loading.withLock { $0.openSlots = value.text }
-        case .fact(let name, let value) where name.text == Record.name && storage.core.isClusterEnabled:
-            try add(record: value)
+        case .fact(let name, let value) where name.text == Record.name:
+            if let rule = value.withBytes({ PlacementRule(record: $0) }) { return try place(by: rule) }
+            if storage.core.isClusterEnabled { try add(record: value) }
         case .slotImport(let job, let slots):
             let ranges = slots.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: " ")
             storage.loading.withLock { $0.slotImports.append("\(job.text) \(ranges)") }
@@ -93,6 +97,20 @@ package final class KeyLoader {
             }
         default: break
         }
+    }
+
+    /// Adopts the rule of the file, before its first key. Beside present keys that contradict it, their rule stays.
+    private func place(by rule: PlacementRule) throws(RDBFileError) {
+        guard !exchange(&hasPlacement, with: true) else { return }
+        let cell = storage.core.partitions.placementCell
+        guard !isStaged else { return cell.stagedRule = rule }
+        guard rule != cell.rule else { return }
+        try tasks.run(on: 0) { executor in
+            executor.withPartitions(executor.core.partitions.all) {
+                if executor.occupiedDatabase(against: rule.placement) == nil { executor.adopt(rule) }
+            }
+        }
+        tasks.wait()
     }
 
     private func add(record bytes: [UInt8]) throws(RDBFileError) {
@@ -126,13 +144,16 @@ package final class KeyLoader {
 
     private func add(_ key: RDBKey) throws(RDBFileError) {
         pause()
+        if !hasPlacement { try place(by: .initial) }
         if !keepsExpired, let expiry = key.expiry, expiry < Clock.unixMilliseconds() {
             return storage.loading.withLock { $0.noteExpired(key, limit: backlogByteCount) }
         }
         let partitions = storage.core.partitions
+        let database = key.database + (isStaged ? partitions.databaseCount : 0)
         // With a single partition, the hash of the key is not needed.
         let partition =
-            partitions.count == 1 ? 0 : partitions.partition(ofSlot: key.withName { partitions.key($0).slot })
+            partitions.count == 1
+            ? 0 : partitions.partition(ofSlot: key.withName { partitions.key($0, in: database).slot })
         batches[partition].keys.append(key)
         batches[partition].byteCount += key.byteCount + Self.keyByteCount
         if batches[partition].byteCount >= Self.batchByteCount { try pass(partition) }

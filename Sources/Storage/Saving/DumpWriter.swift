@@ -29,7 +29,7 @@ struct DumpHeader: Sendable {
     let sizes: [Sizes]
     /// The source of each library of functions.
     fileprivate(set) var libraries: [[UInt8]]
-    /// The open transactions across shards.
+    /// The placement, and the open transactions across shards.
     let records: [[UInt8]]
     fileprivate(set) var states: [(type: any FeatureState.Type, saved: SavedState)]
 
@@ -66,7 +66,8 @@ struct DumpHeader: Sendable {
             )
         }
         libraries = storage.core.scripts.librarySources
-        records = storage.core.transactions.records.map(\.encoded)
+        let rule = storage.core.partitions.placementCell.rule
+        records = (rule.placement == .spread ? [] : [rule.record]) + storage.core.transactions.records.map(\.encoded)
         states = storage.core.featureStates.compactMap { state in state.save().map { (type(of: state), $0) } }
         version = reader.version(configuration, for: DumpContents(call))
         (compresses, hasChecksum) = (configuration.compressesDumps, configuration.hasDumpChecksum)
@@ -88,7 +89,7 @@ extension Storage {
         _ call: Call,
         hasDefinitions: Bool,
         to output: @escaping (Bytes) -> Void,
-        where isChosen: (Entry) -> Bool
+        where isChosen: (Entry, _ database: Int) -> Bool
     ) {
         var header = DumpHeader(call, self, configuration.current, hasPosition: false)
         if !hasDefinitions { (header.libraries, header.states) = ([], []) }
@@ -111,11 +112,11 @@ protocol DataWriter {
 
 extension DataWriter {
     /// Writes all keys of a call that has all partitions locked.
-    mutating func writeEverything(_ call: Call, where isChosen: (Entry) -> Bool = { _ in true }) {
+    mutating func writeEverything(_ call: Call, where isChosen: (Entry, Int) -> Bool = { _, _ in true }) {
         for database in 0..<call.databaseCount {
             for keyspace in call.keyspaces {
                 keyspace.forEachValue(in: database, includingHidden: true) {
-                    if isChosen($0) { write($0, in: keyspace, of: database) }
+                    if isChosen($0, database) { write($0, in: keyspace, of: database) }
                 }
             }
         }

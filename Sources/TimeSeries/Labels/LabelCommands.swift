@@ -69,6 +69,7 @@ enum LabelCommands {
         guard scatterRequest?.isDismissed(call) != true else { return }
         let coverage = try Coverage(scatterRequest, call)
         let matches = try matches(of: query, coverage, call)
+        let databaseSlot = call.databaseSlot
         let write: @Sendable (ReplyBuffer) throws -> Void = { reply in
             var valueCount = 0
             let reservation = QueryMemory.Reservation(in: memory)
@@ -84,7 +85,9 @@ enum LabelCommands {
             guard let scatterRequest else { return try query.write(results, to: reply, reservation) }
             let content = results.map(\.packed).packed
             try AnswerLimit(packed: scatterRequest.content).check(content.count)
-            let openKeys = results.map(\.key).filter { coverage.openSlots.contains($0.withBytes { hashSlot(of: $0) }) }
+            let openKeys = results.map(\.key).filter {
+                coverage.openSlots.contains(databaseSlot ?? $0.withBytes { hashSlot(of: $0) })
+            }
             coverage.answer(with: content, openKeys: openKeys, to: reply)
         }
         let (executor, work) = (call.executor, matches.reduce(0) { $0 + 8 + query.range.work(for: $1.series) })

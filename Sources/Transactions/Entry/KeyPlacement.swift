@@ -81,6 +81,8 @@ struct KeyPlacement {
     private(set) var commands: [PlacedCommand] = []
     /// The database that is selected at the end.
     private(set) var database: Int
+    /// The databases of which the commands use all keys.
+    private(set) var coveredDatabases = DatabaseMask()
     private(set) var home = NodeIndex.myself
     /// The keys of other shards on which all commands run at the home.
     private(set) var copied: Set<KeyName> = []
@@ -91,16 +93,15 @@ struct KeyPlacement {
         database = request.database
         for (command, words) in request.commands {
             try add(PlacedCommand(command, words, in: database), request.databaseCount, hints, topology.map)
-            if command.traits.contains(.selectsDatabase), let number = parseInteger(words.arguments[1]),
-                number >= 0, number < request.databaseCount
-            {
-                database = Int(number)
+            if command.needsAllShards {
+                coveredDatabases.formUnion(command.coversDatabase ? DatabaseMask(database) : .all)
             }
+            database = command.database(after: words.arguments, selected: database, of: request.databaseCount)
         }
         let preferred = hints.homes.last.flatMap(topology.map.index)
         guard
             let home = naturalHome(preferring: preferred)
-                ?? topology.map.owner(of: watches.keys.min() ?? topology.homeSlot)
+                ?? topology.map.owner(of: watches.keys.min() ?? topology.homeSlot(in: request.database))
         else { throw .unowned(slot: topology.homeSlot) }
         self.home = home
         var pass = 0
@@ -119,7 +120,10 @@ struct KeyPlacement {
         command.command.forEachKey(in: arguments, selected: database, databaseCount: databaseCount) {
             position,
             database in
-            let slot = hashSlot(of: arguments[position])
+            let slot = map.placement.slot(
+                of: arguments[position],
+                in: command.command.flags.contains(.pubsub) ? 0 : database
+            )
             guard let owner = map.owner(of: slot) else { return unowned = slot }
             var key = PlacedCommand.Key(position: position, database: database, slot: slot, owner: owner)
             if !hints.departures.isEmpty, let target = hints.departures[command.name(of: key)].flatMap(map.index) {

@@ -23,6 +23,8 @@ struct TransactionLayout {
     /// The home is the first.
     private(set) var parts: [Part] = []
     private let placement: KeyPlacement
+    /// The shards of KEYS, FLUSHDB and their kin.
+    private let coveredShards: [Topology.Shard]
     private var places: [NodeIndex: Int] = [:]
     private var pieces: [[Piece]] = []
     private var needs: [KeyName: KeyTransfer.Need] = [:]
@@ -33,6 +35,7 @@ struct TransactionLayout {
         throws(LayoutError)
     {
         placement = try KeyPlacement(request, hints, watches: watches, topology)
+        coveredShards = topology.shards(with: placement.coveredDatabases, hints.departures)
         let map = topology.map
         let homeSlot = topology.shards.first { $0.primary == placement.home }?.firstSlot
         _ = try part(of: placement.home, slot: homeSlot ?? topology.homeSlot, map)
@@ -81,7 +84,7 @@ struct TransactionLayout {
                 let name = placed.command.name.uppercased()
                 throw .refused("ERR \(name) cannot share a transaction with a command that copies keys between shards")
             }
-            for shard in topology.shards {
+            for shard in coveredShards {
                 let part = try part(of: shard.primary, slot: shard.firstSlot, map)
                 parts[part].subtransaction.expectedSlots = shard.slots
                 own.append(Piece(part: part))

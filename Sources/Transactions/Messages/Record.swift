@@ -18,7 +18,7 @@ public enum Record: Sendable {
 
     /// Returns nil for bytes that are no record.
     public init?(_ bytes: Bytes) throws(MalformedMessage) {
-        guard bytes.begins(with: Self.name) else { return nil }
+        guard bytes.begins(with: Self.name), PlacementRule(record: bytes) == nil else { return nil }
         guard bytes.count > Self.prefix.count, bytes[Self.prefix.count - 1] == Self.prefix.last else {
             throw MalformedMessage()
         }

@@ -54,6 +54,8 @@ struct TentativeCall: Sendable {
         /// The node may run only the first commands, and sends a null for each reply but errors and the last one. It
         /// needs `ClusterFeature.batchedCalls`.
         static let isBatch = Options(rawValue: 1 << 8)
+        /// On the wire, `wholeDatabases` follows.
+        fileprivate static let namesDatabases = Options(rawValue: 1 << 9)
     }
 
     var subtransaction = Subtransaction()
@@ -65,6 +67,8 @@ struct TentativeCall: Sendable {
     var options: Options = []
     var readers = Effects.Readers.all
     var copyByteLimit = 0
+    /// The databases that `expectedSlots` locks in a call without commands; nil for all. It needs `ClusterFeature.placement`.
+    var wholeDatabases: DatabaseMask?
 }
 
 /// A value that a pattern of SORT names.
@@ -155,6 +159,7 @@ extension TentativeCall: WireValue {
         options = Options(rawValue: try reader.number())
         readers = Effects.Readers(rawValue: try reader.byte())
         copyByteLimit = try reader.number()
+        if options.remove(.namesDatabases) != nil { wholeDatabases = DatabaseMask(rawValue: try reader.varint()) }
     }
 
     func write(to writer: inout WireWriter) {
@@ -162,9 +167,10 @@ extension TentativeCall: WireValue {
         writer.list(keys)
         writer.list(changes)
         writer.list(lookups)
-        writer.number(options.rawValue)
+        writer.number(options.union(wholeDatabases == nil ? [] : .namesDatabases).rawValue)
         writer.byte(readers.rawValue)
         writer.number(copyByteLimit)
+        if let wholeDatabases { writer.varint(wholeDatabases.rawValue) }
     }
 }
 

@@ -56,5 +56,5 @@ extension TransactionTable {
 }
 
 extension LockSet {
-    fileprivate func touches(_ set: SlotSet) -> Bool { isEverything || slots.contains(where: set.contains) }
+    fileprivate func touches(_ set: SlotSet) -> Bool { hasAllSlots || slots.contains(where: set.contains) }
 }

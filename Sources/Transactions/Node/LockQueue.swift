@@ -7,6 +7,7 @@
 // queue at one key costs each of its waiters no more than a short one.
 
 internal import ApusEngine
+internal import ApusProtocol
 
 struct LockQueue {
     /// Numbers the requests in the order of their arrival.
@@ -42,8 +43,8 @@ struct LockQueue {
 
     func isLocked(_ locks: LockSet) -> Bool { locked.overlaps(locks) }
 
-    func isLockedOrAwaited(_ hash: UInt64, in slot: Int) -> Bool {
-        locked.covers(hash, in: slot) || awaited.covers(hash, in: slot)
+    func isLockedOrAwaited(_ hash: UInt64, in slot: Int, of databases: DatabaseMask) -> Bool {
+        locked.covers(hash, in: slot, of: databases) || awaited.covers(hash, in: slot, of: databases)
     }
 
     /// Returns whether the keys may be used or locked now. If not, a waiter that `waits` gets or keeps a place.
@@ -70,7 +71,7 @@ struct LockQueue {
 
     /// Whether the holder of `own` may have further locks at once. It passes only waiters that wait for it anyway.
     mutating func mayExtend(_ own: LockSet, by added: LockSet) -> Bool {
-        guard !own.isEverything else { return true }
+        guard !own.wholeDatabases.isSuperset(of: added.databases.union(added.wholeDatabases)) else { return true }
         if locked.overlaps(added) {
             locked.remove(own)
             defer { locked.add(own) }

@@ -24,6 +24,8 @@ public struct PreparedTransaction: Sendable {
     var isRun = false
     /// How much the values of a run may grow.
     var growthByteCount = 0
+    /// From this Unix time on, no key of its whole databases expires.
+    var firstDelayedExpiry: Int64?
     /// Set while its script is slow.
     var busyText: String?
     /// Whether it is a script that has not voted. Its locks outlast a slot map that changes only other slots.

@@ -41,10 +41,12 @@ extension TransactionTable: KeyGuard {
         )
     }
 
-    package func withholdsKeys(of command: Command, _ arguments: Arguments, _ shard: ShardAccess) -> Bool {
+    package func withholdsKeys(of command: Command, _ arguments: Arguments, in database: Int, _ shard: ShardAccess)
+        -> Bool
+    {
         guard shard.slotMap?.isPrimary == true else { return false }
         var locks = LockSet()
-        locks.add(command, arguments, shard)
+        locks.add(command, arguments, in: database, shard)
         return isLocked(locks)
     }
 

@@ -26,7 +26,9 @@ extension TransactionTable {
                 let (hash, slot) = (locks.hashes[index], locks.keySlots[index])
                 if state.runs.isContended(hash, at: now) { return (index, .contended) }
                 if state.barriers.closes(slot: slot) { return (index, .unfit) }
-                guard !state.skipsLocks, state.lockQueue.isLockedOrAwaited(hash, in: slot) else { continue }
+                guard !state.skipsLocks, state.lockQueue.isLockedOrAwaited(hash, in: slot, of: locks.databases) else {
+                    continue
+                }
                 state.runs.noteConflict(on: hash, at: now)
                 return (index, state.runs.isContended(hash, at: now) ? .contended : .locked)
             }
@@ -49,9 +51,9 @@ extension TransactionTable {
 extension TransactionTable.State {
     /// Tells why the holder of other locks cannot have these now.
     func obstacle(to locks: LockSet) -> TransactionTable.LockResult {
-        guard !locks.isEverything, locks.wholeSlots.isEmpty, stuck.blocker(of: locks) == nil else { return .blocked }
+        guard !locks.hasAllSlots, locks.wholeSlots.isEmpty, stuck.blocker(of: locks) == nil else { return .blocked }
         let isOnlyRuns = zip(locks.hashes, locks.keySlots).allSatisfy {
-            runs.has($0) || !lockQueue.isLockedOrAwaited($0, in: $1)
+            runs.has($0) || !lockQueue.isLockedOrAwaited($0, in: $1, of: locks.databases)
         }
         return isOnlyRuns ? .blockedByRun : .blocked
     }

@@ -28,12 +28,15 @@ extension TransactionTable {
             guard state.skipsLocks || state.lockQueue.mayExtend(state.prepared.values[index].locks, by: added) else {
                 return state.obstacle(to: added)
             }
-            state.lockQueue.extend(by: added)
+            var new = added
+            new.databases.subtract(state.prepared.values[index].locks.databases)
+            new.wholeDatabases.subtract(state.prepared.values[index].locks.wholeDatabases)
+            state.lockQueue.extend(by: new)
             if state.prepared.values[index].isStuck {
-                state.stuck.extend(state.prepared.values[index].blocker, by: added)
+                state.stuck.extend(state.prepared.values[index].blocker, by: new)
             }
             state.prepared.values[index].locks.formUnion(added)
-            context.pinnedKeys.add(1, added)
+            context.pinnedKeys.add(1, new)
             return .admitted
         }
     }
@@ -51,9 +54,20 @@ extension TransactionTable {
         }
     }
 
-    /// Keeps the keys that are alive at `time` from expiring, while a script has the whole shard.
+    /// Keeps the keys that are alive at `time` from expiring, while a script has their whole database.
     func delayExpiry(from time: Int64, for id: TransactionID) {
-        state.withLock { if $0.prepared[id]?.locks.isEverything == true { context.pinnedKeys.delayExpiry(from: time) } }
+        state.withLock { state in
+            state.prepared[id]?.firstDelayedExpiry = time
+            publishExpiryDelay(of: state)
+        }
+    }
+
+    func publishExpiryDelay(of state: State) {
+        let holders = state.prepared.values.filter { $0.firstDelayedExpiry != nil }
+        context.pinnedKeys.delayExpiry(
+            from: holders.compactMap(\.firstDelayedExpiry).min(),
+            in: holders.reduce([]) { $0.union($1.locks.wholeDatabases) }
+        )
     }
 
     /// Whether a script has had its time, although no tick has freed its keys yet.
@@ -82,9 +96,10 @@ extension TransactionTable {
                 prepared.intent = intent
                 prepared.busyText = nil
                 prepared.isTentative = false
-                if prepared.locks.isEverything { context.pinnedKeys.delayExpiry(from: nil) }
+                prepared.firstDelayedExpiry = nil
                 if isLogged { prepared.heldUnder = nil }
             }
+            if intent.coversShard { publishExpiryDelay(of: state) }
         }
     }
 
@@ -132,6 +147,6 @@ extension PreparedTransaction {
 
 extension LockSet {
     fileprivate func areAlike(in one: SlotMap, _ other: SlotMap) -> Bool {
-        isEverything ? one.treats(0..<slotCount, like: other) : one.treats(slots, like: other)
+        hasAllSlots ? one.treats(0..<slotCount, like: other) : one.treats(slots, like: other)
     }
 }

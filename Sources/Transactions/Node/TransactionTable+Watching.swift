@@ -98,7 +98,7 @@ extension TransactionTable {
                 state: open.heldUnder == nil ? "reserved" : "held",
                 ageMilliseconds: max(0, now - open.start),
                 keyCount: max(Set(open.intent.keys).count, Set(open.locks.hashes).count),
-                slots: open.locks.isEverything ? "all" : SlotSet(open.locks.slots).description,
+                slots: open.locks.hasAllSlots ? "all" : SlotSet(open.locks.slots).description,
                 waitsFor: open.heldUnder == nil
                     ? "the decision of the owner of slot \(open.intent.homeSlot)" : "its entry node"
             )

@@ -13,6 +13,7 @@ public final class TransactionTable: Sendable {
         var lockQueue = LockQueue()
         var stuck = StuckLocks()
         var runs = RunLocks()
+        var contention = Contention()
         var prepared: [TransactionID: PreparedTransaction] = [:]
         var home: DecisionTable
         var keptReplies = KeptReplies()
@@ -166,7 +167,7 @@ public final class TransactionTable: Sendable {
         if prepared.isRun { state.runs.add(-1, prepared) }
         state.lockQueue.release(prepared.locks, at: now)
         context.pinnedKeys.add(-1, prepared.locks)
-        if prepared.locks.isEverything { context.pinnedKeys.delayExpiry(from: nil) }
+        if prepared.firstDelayedExpiry != nil { publishExpiryDelay(of: state) }
         return true
     }
 
@@ -241,8 +242,10 @@ public final class TransactionTable: Sendable {
             case .intent(let intent):
                 _ = release(intent.id, in: &state, at: now)
                 var locks = LockSet()
-                locks.isEverything = intent.coversShard
-                for key in intent.keys { key.bytes.withBytes { locks.add(context.partitions.key($0)) } }
+                if intent.coversShard { locks.wholeDatabases = .all }
+                for key in intent.keys {
+                    key.bytes.withBytes { locks.add(context.partitions.key($0, in: key.database), in: key.database) }
+                }
                 state.lockQueue.lock(locks)
                 keep(PreparedTransaction(intent, locks, heldUnder: nil, at: now, timeoutMilliseconds: 0), in: &state)
             case .release(let id): _ = release(id, in: &state, at: now)

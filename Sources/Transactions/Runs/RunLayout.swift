@@ -49,7 +49,10 @@ package struct RunLayout {
         if command.keyRange.isSingle {
             pieces.append(
                 Piece(
-                    part: add(OwnedArguments(copying: arguments), to: hashSlot(of: arguments[command.keyRange.first]))
+                    part: add(
+                        OwnedArguments(copying: arguments),
+                        to: topology.placement.slot(of: arguments[command.keyRange.first], in: database)
+                    )
                 )
             )
         } else {
@@ -61,7 +64,12 @@ package struct RunLayout {
     private mutating func split(_ command: Command, _ arguments: Arguments) {
         guard let layout = KeyLayout(command, arguments) else { preconditionFailure("the command cannot be split") }
         let map = topology.map
-        splitter.begin((0..<layout.count).lazy.map { ($0, hashSlot(of: arguments[layout.position(ofKey: $0)])) })
+        let placement = topology.placement
+        splitter.begin(
+            (0..<layout.count).lazy.map { [database] in
+                ($0, placement.slot(of: arguments[layout.position(ofKey: $0)], in: database))
+            }
+        )
         while splitter.nextPart(areTogether: { map.owner(of: $0.slot) == map.owner(of: $1.slot) }) {
             let start = keyNumbers.count
             for key in splitter.part { keyNumbers.append(key.number) }

@@ -98,7 +98,7 @@ final class CallBatcher {
         }
         guard !command.reachesOtherSlots(arguments), !command.reachesBeyondKeys(arguments) else { return false }
         for key in dispatcher.learnKeys(of: statement) {
-            guard case let slot = key.slot, !dispatcher.plan.hasDepartures(in: slot) else { return false }
+            guard case let slot = channel.slot(of: key), !dispatcher.plan.hasDepartures(in: slot) else { return false }
             places.append((try channel.owner(of: slot), slot))
         }
         return true

@@ -17,12 +17,12 @@ extension CallDispatcher {
         } else if command.routing == .cursor {
             try scan(call, output)
         } else if command.needsAllShards, command.flags.contains(.readonly) || command.traits.contains(.empties) {
-            plan.coversCluster = true
+            plan.wholeDatabases.formUnion(command.coversDatabase ? DatabaseMask(call.statement.database) : .all)
             _ = try performAcrossShards(call, TentativeCall(call), output)
         } else {
             // Indexes know no drafts.
             let mayAsk = command.traits.contains(.queriesAllShards) && !channel.shards.contains(where: \.hasChanges)
-            if mayAsk { try lockCluster() }
+            if mayAsk { try lock([DatabaseMask(0), DatabaseMask(call.statement.database)]) }
             try runOutside(call, mayAskShards: mayAsk, output)
         }
     }
@@ -37,26 +37,28 @@ extension CallDispatcher {
         try write(channel.ask(.run(step), of: node, as: .command), to: output)
     }
 
-    private func lockCluster() throws(AttemptFailure) {
-        guard !exchange(&hasLockedCluster, with: true) else { return }
-        plan.coversCluster = true
-        let calls = try channel.topology.shards.map { shard throws(AttemptFailure) in
+    private func lock(_ databases: DatabaseMask) throws(AttemptFailure) {
+        guard !lockedDatabases.isSuperset(of: databases) else { return }
+        lockedDatabases.formUnion(databases)
+        plan.wholeDatabases.formUnion(databases)
+        let calls = try channel.topology.shards(with: databases, plan.departures).map { shard throws(AttemptFailure) in
             var call = TentativeCall()
-            call.subtransaction.expectedSlots = shard.slots
-            return (try channel.owner(of: shard.firstSlot), Int?.none, call)
+            call.lock(databases, of: shard, channel.topology)
+            return (try channel.primary(of: shard), Int?.none, call)
         }
         _ = try channel.call(calls)
     }
 
     /// Goes on with the next shard until it has enough keys, so that a small database needs one call, as on one server.
     private func scan(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
-        try lockCluster()
         let whole = call.statement
+        try lock(DatabaseMask(whole.database))
+        let databaseSlot = channel.topology.placement.slot(ofDatabase: whole.database)
         let wantedCount =
             if case .cursor(_, let count) = whole.command.scope { count(whole.words.arguments) } else { 0 }
         let (page, keys) = (ReplyBuffer(capacity: 256), ReplyBuffer(capacity: 256))
         var (step, words, keyCount) = (call, whole.words.arguments.arrays, 0)
-        var cursor: PortableCursor { words[1].withBytes { PortableCursor($0) } }
+        var cursor: PortableCursor { words[1].withBytes { PortableCursor($0, databaseSlot: databaseSlot) } }
         repeat {
             page.clear()
             step.statement = Statement(whole.command, OwnedArguments(words), in: whole.database)
@@ -72,7 +74,7 @@ extension CallDispatcher {
             words[1] = pair[0].string.array
             keys.append(pair[1].body)
             keyCount += Int(pair[1].headNumber)
-        } while cursor.isBetweenShards && keyCount < wantedCount
+        } while words[1].withBytes({ PortableCursor($0) }).isBetweenShards && keyCount < wantedCount
         output.array(2)
         words[1].withBytes(output.bulk)
         output.array(keyCount)

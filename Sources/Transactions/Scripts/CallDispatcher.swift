@@ -12,7 +12,7 @@ final class CallDispatcher {
     let databaseCount: Int
     /// Whether a call could not have run in a script on one shard, whatever its keys.
     var hasUsedKeyspace = false
-    var hasLockedCluster = false
+    var lockedDatabases = DatabaseMask()
     private var publishingNode: NodeID?
     private let copyByteLimit: Int
 
@@ -26,7 +26,11 @@ final class CallDispatcher {
     /// Runs a call, and writes its reply.
     func perform(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
         let (command, arguments) = (call.statement.command, call.statement.words.arguments)
-        if command.usesWholeKeyspace(arguments) { hasUsedKeyspace = true }
+        if command.usesWholeKeyspace(arguments),
+            channel.topology.placement.slot(ofDatabase: call.statement.database) == nil
+        {
+            hasUsedKeyspace = true
+        }
         if command.keys.isEmpty {
             try performWithoutKeys(call, output)
         } else if command.reachesOtherSlots(arguments) || command.reachesBeyondKeys(arguments) {
@@ -66,7 +70,7 @@ final class CallDispatcher {
                 let place = try plan.place(of: key, channel)
                 spans = spans || node ?? place.node != place.node
                 node = place.node
-                plan.note(call.statement, in: key.slot, on: place.node)
+                plan.note(call.statement, in: channel.slot(of: key), on: place.node)
                 if place.isImport { whole.subtransaction.imports.append(key) }
             }
             if spans, command.routing == .firstReady, let layout = KeyLayout(command, arguments) {
@@ -82,7 +86,7 @@ final class CallDispatcher {
             if spans { return try performAcrossShards(call, template, output) }
             do throws(AttemptFailure) {
                 let node = if let node { node } else { try anyShard() }
-                return try perform(whole, on: node, slot: keys.first?.slot, output)
+                return try perform(whole, on: node, slot: keys.first.map(channel.slot), output)
             } catch {
                 try follow(error)
             }
@@ -116,7 +120,7 @@ final class CallDispatcher {
         guard case .answer(.departed(let keys, let target), _) = failure,
             keys.contains(where: { plan.departures[$0] == nil })
         else { throw failure }
-        plan.noteDeparture(of: keys, to: target)
+        plan.noteDeparture(of: keys, to: target, channel.topology.placement)
     }
 
     // MARK: Keys of several shards
@@ -131,7 +135,7 @@ final class CallDispatcher {
             var calls: [NodeID: (slot: Int, call: TentativeCall)] = [:]
             for (index, key) in keys.enumerated() {
                 let (node, isImport) = try plan.place(of: key, channel)
-                add(index, &calls[node, default: (key.slot, TentativeCall())].call)
+                add(index, &calls[node, default: (channel.slot(of: key), TentativeCall())].call)
                 if isImport { calls[node]?.call.subtransaction.imports.append(key) }
             }
             do throws(AttemptFailure) {

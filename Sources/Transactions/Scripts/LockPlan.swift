@@ -21,12 +21,12 @@ final class LockPlan {
     private var hasMetConflict = false
     private var hasMetObstacle = false
     private var needsWholeShards = false
-    /// Whether a call has needed all keys of all shards.
-    var coversCluster = false
+    /// The databases of which a call has needed all keys.
+    var wholeDatabases = DatabaseMask()
     private(set) var keys: [KeyName] = []
 
     func learn(_ key: KeyName) {
-        guard !coversCluster else { return }
+        guard !wholeDatabases.contains(DatabaseMask(key.database)) else { return }
         keys.append(key)
         // A loop over a few keys must not fill the memory.
         if keys.count >= 1024, keys.count == keys.capacity { removeDuplicates() }
@@ -37,17 +37,17 @@ final class LockPlan {
         writes.append((node, slot, ShardCommand(statement)))
     }
 
-    func noteDeparture(of keys: [KeyName], to target: NodeID) {
+    func noteDeparture(of keys: [KeyName], to target: NodeID, _ placement: Placement) {
         for key in keys { departures[key] = target }
-        openSlots.formUnion(keys.map(\.slot))
+        openSlots.formUnion(keys.map(placement.slot(of:)))
     }
 
     func hasDepartures(in slot: Int) -> Bool { !openSlots.isEmpty && openSlots.contains(slot) }
 
     /// Prepares the next attempt. A long script has no time for many, so its lost time counts, too.
-    func adopt(_ hints: RetryHints, patienceMilliseconds: Int64) {
+    func adopt(_ hints: RetryHints, _ placement: Placement, patienceMilliseconds: Int64) {
         departures = hints.departures
-        openSlots.formUnion(departures.keys.map(\.slot))
+        openSlots.formUnion(departures.keys.map(placement.slot(of:)))
         (hasMetConflict, hasMetObstacle) = (hints.conflictCount > 0, hints.pauseCount > 0)
         needsWholeShards =
             hints.conflictCount >= Self.wholeShardConflictCount
@@ -57,7 +57,7 @@ final class LockPlan {
     /// Returns the node of a key, and whether a move has brought the key there before its slot.
     func place(of key: KeyName, _ channel: StepChannel) throws(AttemptFailure) -> (node: NodeID, isImport: Bool) {
         if !departures.isEmpty, let target = departures[key] { return (target, true) }
-        return (try channel.owner(of: key.slot), false)
+        return (try channel.owner(of: channel.slot(of: key)), false)
     }
 
     /// Waits or throws while a shard would not take a write of the earlier attempts. It locks nothing.
@@ -87,15 +87,15 @@ final class LockPlan {
             removeDuplicates()
             for key in keys {
                 let (node, isImport) = try place(of: key, channel)
-                calls[node, default: (key.slot, TentativeCall())].call.keys.append(key)
+                calls[node, default: (channel.slot(of: key), TentativeCall())].call.keys.append(key)
                 if isImport { calls[node]?.call.subtransaction.imports.append(key) }
             }
-            for shard in channel.topology.shards {
-                let node = try channel.owner(of: shard.firstSlot)
-                guard coversCluster || needsWholeShards && calls[node] != nil else {
-                    continue
-                }
-                calls[node, default: (nil, TentativeCall())].call.subtransaction.expectedSlots = shard.slots
+            let databases =
+                needsWholeShards ? keys.reduce(wholeDatabases) { $0.union(DatabaseMask($1.database)) } : wholeDatabases
+            for shard in databases.isEmpty ? [] : channel.topology.shards(with: databases, departures) {
+                guard case let node = try channel.primary(of: shard), !wholeDatabases.isEmpty || calls[node] != nil
+                else { continue }
+                calls[node, default: (nil, TentativeCall())].call.lock(databases, of: shard, channel.topology)
             }
         }
         for node in calls.keys.sorted() { try channel.transport.requireLink(to: node) }
@@ -109,6 +109,14 @@ final class LockPlan {
         var seen: Set<KeyName> = []
         keys.removeAll { !seen.insert($0).inserted }
         keys.reserveCapacity(2 * keys.count)
+    }
+}
+
+extension TentativeCall {
+    mutating func lock(_ databases: DatabaseMask, of shard: Topology.Shard, _ topology: Topology) {
+        subtransaction.expectedSlots = shard.slots
+        // A member of 1.2 locks all databases. No owner has that version while a database is on one shard.
+        if topology.map.supports(.placement) || topology.placement != .spread { wholeDatabases = databases }
     }
 }
 

@@ -42,7 +42,7 @@ final class ScriptAttempt: Attempt {
         self.state = state
         task = ScriptTask(fiber, state, policy, transport)
         isOutOfMemory = policy.hints.isOutOfMemory
-        state.plan.adopt(policy.hints, patienceMilliseconds: context.patienceMilliseconds)
+        state.plan.adopt(policy.hints, transport.topology.placement, patienceMilliseconds: context.patienceMilliseconds)
         channel = StepChannel(context.nextID(), transport, task, time: state.shard.unixMicroseconds)
         dispatcher = CallDispatcher(
             channel,
@@ -51,8 +51,10 @@ final class ScriptAttempt: Attempt {
             copyByteLimit: context.copyByteLimit
         )
         batcher = CallBatcher(dispatcher, awaiting: policy.hints.awaitedCalls)
-        let (topology, slots) = (transport.topology, state.request.declaredKeys.map(\.slot))
-        declaredNode = topology.areOnOneShard(slots) ? topology.owner(of: slots.first ?? topology.homeSlot) : nil
+        let (topology, slots) = (transport.topology, state.request.declaredKeys.map(channel.slot))
+        declaredNode =
+            topology.areOnOneShard(slots)
+            ? topology.owner(of: slots.first ?? topology.homeSlot(in: state.request.database)) : nil
         output.version = state.session.version
         fiber.prepare { [unowned self] in result = Result(catching: runOrAbort) }
     }
@@ -241,7 +243,7 @@ final class ScriptAttempt: Attempt {
         guard case .script(let naming) = command.scope, naming != .source,
             state.shard.source(for: command, arguments) == nil
         else { return nil }
-        let slot = command.allKeyPositions(in: arguments).first.map { hashSlot(of: arguments[$0]) }
+        let slot = channel.topology.placement.slots(of: command, arguments, in: statement.database).first
         let owner = try channel.owner(of: slot ?? channel.topology.homeSlot)
         let replies = try channel.ask(
             .source(ShardCommand(index: 0, database: 0, words: statement.words)),

@@ -1,6 +1,7 @@
 // Sends the steps of one attempt of a script, and suspends its fiber until they are answered.
 
 internal import ApusCluster
+internal import ApusEngine
 internal import ApusProtocol
 
 /// Thread: the worker's, on the fiber.
@@ -38,6 +39,15 @@ final class StepChannel {
     }
 
     var topology: Topology { transport.topology }
+
+    func slot(of key: KeyName) -> Int { topology.placement.slot(of: key) }
+
+    func primary(of shard: Topology.Shard) throws(AttemptFailure) -> NodeID {
+        guard let node = topology.map.member(shard.primary)?.id else {
+            throw .unavailable(reason: "a primary is not known yet")
+        }
+        return node
+    }
 
     func owner(of slot: Int) throws(AttemptFailure) -> NodeID {
         guard let node = topology.owner(of: slot) else { throw .unavailable(reason: "no node serves slot \(slot)") }

@@ -45,7 +45,8 @@ final class ForeignKeys: KeyOverlay {
     }
 
     func offers(_ name: KeyName, under map: SlotMap) -> Bool {
-        transfers[name].map { $0.need == .value } ?? (map.servesHere(name.slot) || ownKeys.contains(name))
+        transfers[name].map { $0.need == .value }
+            ?? (map.servesHere(shard.placement.slot(of: name)) || ownKeys.contains(name))
     }
 
     private func add(_ words: OwnedArguments, in database: Int, for transfer: KeyTransfer) {

@@ -13,10 +13,10 @@ final class OpenAttempt {
     var callCount = 0
     /// The partitions of all locked keys.
     private(set) var partitions = PartitionSet.none
-    private(set) var coversShard = false
+    private(set) var wholeDatabases = DatabaseMask()
     private(set) var keys: [KeyName] = []
     private var knownKeys: Set<KeyName> = []
-    private var hashes: Set<UInt64> = []
+    private var keyIDs: Set<UInt64> = []
     private var wholeSlots: Set<Int> = []
     private var recorded = CallEffects()
     /// The removals of keys that had expired, but had to stay.
@@ -25,6 +25,7 @@ final class OpenAttempt {
 
     init(_ id: TransactionID) { self.id = id }
 
+    var coversShard: Bool { !wholeDatabases.isEmpty }
     var hasChanges: Bool { !recorded.changes.isEmpty }
     var hasMessages: Bool { !recorded.messages.isEmpty }
     var byteCount: Int { recordedByteCount + drafts.byteCount + 256 * keys.count }
@@ -38,20 +39,25 @@ final class OpenAttempt {
 
     /// Returns those of `locks` that the attempt does not have yet.
     func lacking(_ locks: LockSet) -> LockSet {
-        locks.filter(hashes: { !hashes.contains($0) }, slots: { !wholeSlots.contains($0) }, everything: !coversShard)
+        var lacking = locks.filter(keys: { !keyIDs.contains($0) }, slots: { !wholeSlots.contains($0) })
+        lacking.wholeDatabases.subtract(wholeDatabases)
+        return lacking
     }
 
     /// Notes that the attempt has got the locks of `work`, and removes those of its keys that have expired at `time`.
     ///
     /// - Returns: false if a key that was alive at that time has expired before it got its lock.
     func didLock(_ work: ShardWork, at time: Int64, _ shard: ShardAccess) -> Bool {
-        hashes.formUnion(work.locks.hashes)
+        keyIDs.formUnion(work.locks.ids)
         wholeSlots.formUnion(work.locks.wholeSlots)
-        coversShard = coversShard || work.locks.isEverything
+        wholeDatabases.formUnion(work.locks.wholeDatabases)
         partitions.formUnion(work.partitions)
         var isConsistent = true
         for name in work.keys {
-            if add(name), shard.mayHaveExpired(name, since: time) { isConsistent = false }
+            if add(name), !wholeDatabases.contains(DatabaseMask(name.database)), shard.mayHaveExpired(name, since: time)
+            {
+                isConsistent = false
+            }
             guard !shard.removeIfExpired(name, at: time, drafts) else { continue }
             expiries.append(CallEffects.Change(command: ShardCommand(removing: name), readers: .all))
         }

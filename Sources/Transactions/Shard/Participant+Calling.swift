@@ -134,7 +134,7 @@ extension Participant {
         let isConsistent = open.didLock(work, at: time, shard)
         if open.coversShard { table.delayExpiry(from: time, for: step.id) }
         // The next attempt takes its time after it has locked the key.
-        guard isConsistent || waits || open.coversShard else { throw .answer(.conflict) }
+        guard isConsistent || waits else { throw .answer(.conflict) }
     }
 
     /// Throws unless the attempt has kept its locks all the time, and gets the added ones.
@@ -206,7 +206,10 @@ extension Participant {
     /// Throws if a SCAN has finished this node's part of a slot that moves key by key.
     private func checkCursor(of work: ShardWork, by map: SlotMap) throws(StepError) {
         guard let scan = work.statements.first, scan.command.routing == .cursor else { return }
-        let cursor = PortableCursor(scan.words.arguments[1])
+        let cursor = PortableCursor(
+            scan.words.arguments[1],
+            databaseSlot: shard.placement.slot(ofDatabase: scan.database)
+        )
         guard cursor.isAtTarget, let target = map.migrationTarget(of: cursor.slot).flatMap(map.member) else { return }
         throw .answer(.departed([], to: target.id))
     }

@@ -19,6 +19,8 @@ package final class Participant {
     /// When the present step first had to wait, in steady milliseconds.
     private var waitStart: Int64?
     private var waitReason: Postponement?
+    /// Those of the present step.
+    private var admittedKeys: [KeyName] = []
 
     /// A step waits so long for something that usually ends at once, while other shards hold locks for it.
     private static let shortWaitMilliseconds: Int64 = 100
@@ -47,6 +49,7 @@ package final class Participant {
     }
 
     private func answer(_ step: Step) -> Postponement? {
+        defer { admittedKeys = [] }
         let reply = shard.reply
         let mark = reply.mark
         reply.array(2)
@@ -124,7 +127,15 @@ package final class Participant {
             try checkOwnership(of: work, by: requirePrimary())
         }
         switch verdict {
-        case .run, .runUnlocked: return try requirePrimary()
+        case .run, .runUnlocked:
+            admittedKeys = work.keys
+            // The commit cannot fail, so this check comes before the vote.
+            if let first = work.statements.first, first.command.traits.contains(.changesPlacement),
+                let text = shard.refusal(ofPlacement: first.words.arguments)
+            {
+                throw .answer(.refused(text))
+            }
+            return try requirePrimary()
         case .postpone(let reason): throw .wait(reason)
         case .refuse(let refusal): throw .refused(refusal)
         }
@@ -139,7 +150,9 @@ package final class Participant {
     func require(_ result: TransactionTable.LockResult, waits: Bool) throws(StepError) {
         switch result {
         case .admitted: break
-        case .blocked: throw waits ? .wait(.lock) : .answer(.conflict)
+        case .blocked:
+            if waitStart == nil { table.noteWait(among: admittedKeys, shard) }
+            throw waits ? .wait(.lock) : .answer(.conflict)
         case .blockedByRun: throw hasWaitedLong ? .answer(.conflict) : .wait(.busy)
         case .stuck(let blocker):
             throw blocker.busyText.map { .answer(.refused($0)) } ?? .later(blocker.reason(on: shard))
@@ -155,27 +168,40 @@ package final class Participant {
         throw .answer(.brokenWatch)
     }
 
+    /// Throws unless the entry node has rightly asked only this shard for all keys of a database.
+    private func checkOwnership(ofDatabases databases: DatabaseMask, _ expected: SlotDigest, by map: SlotMap)
+        throws(StepError)
+    {
+        guard let (database, slot) = shard.placement.singleShard(among: databases),
+            expected == SlotDigest(databaseSlot: slot)
+        else { throw .later("the nodes do not agree on their slots yet") }
+        guard !map.servesHere(slot) else { return }
+        guard let target = map.migrationTarget(of: slot).flatMap(map.member) else { throw .later("its slot is moving") }
+        throw .answer(.departed([KeyName(anyIn: database)], to: target.id))
+    }
+
     private func checkOwnership(of work: ShardWork, by map: SlotMap) throws(StepError) {
         if map.hasWaitingSlots,
-            work.locks.isEverything || work.locks.slots.contains(where: map.waitsForHandOver)
+            work.locks.hasAllSlots || work.locks.slots.contains(where: map.waitsForHandOver)
         {
             throw .wait(.busy)
         }
         if let expected = work.subtransaction.expectedSlots, expected != map.servedSlots {
-            throw .later("the nodes do not agree on their slots yet")
+            try checkOwnership(ofDatabases: work.locks.wholeDatabases, expected, by: map)
         }
         // A change of a watched key may have happened elsewhere.
         if work.subtransaction.isWatched,
-            session.watchedKeys.contains(where: { !map.servesHere($0.slot) })
+            session.watchedKeys.contains(where: { !map.servesHere(shard.placement.slot(of: $0)) })
         {
             throw .answer(.brokenWatch)
         }
         guard !work.locks.slots.allSatisfy(map.servesHere) else { return }
         let imports = Set(work.subtransaction.imports)
         var departed: [NodeIndex: [KeyName]] = [:]
-        for name in work.keys where !map.servesHere(name.slot) {
-            if imports.contains(name), map.importSource(of: name.slot) != nil { continue }
-            guard map.isMine(name.slot), let target = map.migrationTarget(of: name.slot) else {
+        for name in work.keys {
+            guard case let slot = shard.placement.slot(of: name), !map.servesHere(slot) else { continue }
+            if imports.contains(name), map.importSource(of: slot) != nil { continue }
+            guard map.isMine(slot), let target = map.migrationTarget(of: slot) else {
                 throw .later("its slot is moving")
             }
             if !shard.contains(name) { departed[target, default: []].append(name) }

@@ -21,6 +21,7 @@ struct ShardWork {
         _ subtransaction: Subtransaction,
         isHome: Bool,
         locking others: [KeyName] = [],
+        wholeDatabases: DatabaseMask? = nil,
         _ session: Session,
         _ shard: ShardAccess
     ) throws(StepError) {
@@ -36,11 +37,11 @@ struct ShardWork {
         for statement in remoteStatements { flags.formUnion(statement.command.flags.intersection(.write)) }
         if !isHome { keys += transferred }
         keys += others
-        if subtransaction.expectedSlots != nil { locks.isEverything = true }
+        if subtransaction.expectedSlots != nil, !locks.hasAllSlots { locks.wholeDatabases = wholeDatabases ?? .all }
         if subtransaction.isWatched { keys += session.watchedKeys }
-        for name in keys { shard.withKey(name) { locks.add($0) } }
+        for name in keys { shard.withKey(name) { locks.add($0, in: name.database) } }
         partitions.formUnion(locks.partitions(of: shard.partitions))
-        for name in foreign { partitions.insert(shard.partitions.partition(ofSlot: name.slot)) }
+        for name in foreign { partitions.insert(shard.partitions.partition(ofSlot: shard.placement.slot(of: name))) }
         // A snapshot must not begin between the changes and the entry in the transaction table.
         if partitions.isEmpty { partitions = .only(0) }
     }
@@ -48,7 +49,14 @@ struct ShardWork {
     /// - Parameter sourceSlots: see `Drafts.sourceSlots`.
     init(_ call: TentativeCall, _ session: Session, _ shard: ShardAccess, sourceSlots: Set<Int>) throws(StepError) {
         let others = call.keys + (call.options.contains(.sorts) ? [] : call.lookups.map(\.key))
-        try self.init(call.subtransaction, isHome: call.options.contains(.hasCopies), locking: others, session, shard)
+        try self.init(
+            call.subtransaction,
+            isHome: call.options.contains(.hasCopies),
+            locking: others,
+            wholeDatabases: call.wholeDatabases,
+            session,
+            shard
+        )
         guard !flags.contains(.runsScript) else {
             throw .answer(.refused("ERR A call of a script cannot run a script"))
         }
@@ -73,21 +81,28 @@ struct ShardWork {
 
     private mutating func add(_ statement: Statement, except foreign: Set<KeyName>, _ shard: ShardAccess) {
         let (command, arguments) = (statement.command, statement.words.arguments)
-        command.forEachKey(in: arguments, selected: statement.database, databaseCount: shard.partitions.databaseCount) {
+        command.forEachKey(
+            in: arguments,
+            selected: statement.keyDatabase,
+            databaseCount: shard.partitions.databaseCount
+        ) {
             let name = KeyName(arguments[$0].array, in: $1)
             if foreign.isEmpty || !foreign.contains(name) { keys.append(name) }
         }
         flags.formUnion(shard.flags(of: command, arguments))
         if case .keys = command.scope, !command.keys.isEmpty { return }
-        locks.addUndeclaredKeys(of: command, arguments, shard)
-        partitions.formUnion(shard.partitions(of: command, arguments))
+        locks.addUndeclaredKeys(of: command, arguments, in: statement.database, shard)
+        partitions.formUnion(shard.partitions(of: command, arguments, in: statement.database))
     }
 }
 
 extension Statement {
+    /// The slot of a channel does not depend on the selected database.
+    fileprivate var keyDatabase: Int { command.flags.contains(.pubsub) ? 0 : database }
+
     func keys(of databaseCount: Int) -> [KeyName] {
         var keys: [KeyName] = []
-        command.forEachKey(in: words.arguments, selected: database, databaseCount: databaseCount) {
+        command.forEachKey(in: words.arguments, selected: keyDatabase, databaseCount: databaseCount) {
             keys.append(KeyName(words.arguments[$0].array, in: $1))
         }
         return keys
