@@ -19,14 +19,14 @@ Case = Callable[[str], Callable[[], object]]
 
 
 def cache(url: str) -> Callable[[], object]:
-    client = Redis.from_url(url, socket_timeout=60)
+    client = Redis.from_url(url)
     for first in range(0, 100_000, 1000):
         client.mset({f"page:{number}": number for number in range(first, first + 1000)})
     return lambda: client.eval("for _, key in ipairs(redis.call('KEYS', 'page:*')) do redis.call('DEL', key) end", 0)
 
 
 def rq_queue(url: str) -> Callable[[], object]:
-    queue = rq.Queue(connection=Redis.from_url(url, socket_timeout=60))
+    queue = rq.Queue(connection=Redis.from_url(url))
     queue.enqueue_many([rq.Queue.prepare_data("operator.neg", (number,)) for number in range(5000)])
     return queue.empty
 
@@ -50,7 +50,7 @@ CASES: dict[str, Case] = {
 
 
 def cpu_seconds(case: Case, port: int, servers: Sequence[Any]) -> float:
-    url = f"redis://127.0.0.1:{port}"
+    url = f"redis://127.0.0.1:{port}?socket_timeout=60"
     client: Any = Redis.from_url(url)
     client.flushall()
     empty = case(url)
