@@ -62,7 +62,10 @@ CHAOS_REFUSALS = step("chaos-refusals", "chaos --refusals --seconds 20", "^chaos
 # These two seeds together switch each feature on. The first has an archive, and the second a tier.
 SWARMS = [
     step(f"swarm-{seed}", f"chaos --swarm --seed {seed} --faults {rounds}", "^chaos ", CHAOS_CLUSTER)
-    for seed, rounds in ((23, "move-slots+kill failover+partition"), (63, "replace-node+resync save+stop"))
+    for seed, rounds in (
+        (23, "move-slots+kill failover+partition script-burst+hang"),
+        (63, "replace-node+resync save+stop"),
+    )
 ]
 # If a pipeline sends all its writes at once, the swarm must find a wrong order. It ends as soon as it has.
 SWARM_CONTROL = step("swarm-control", "chaos --swarm --unordered --features none", "^chaos ", CHAOS_CLUSTER)
