@@ -379,7 +379,8 @@ package final class Gateway {
             + active.incoming.reduce(0) { $0 + $1.multiplexer.bufferedByteCount }
     }
 
-    package var idleLuaByteCount: Int { coordination.luaByteCounts.idle }
+    /// The memory that has a limit of its own, and so must evict no key.
+    package var budgetedByteCount: Int { coordination.luaByteCounts.idle + cachedKeyBudget.usedByteCount }
 
     package func resetStatistics() {
         counters = GatewayCounters()

@@ -1,9 +1,11 @@
 """Scripts on the gateway with many calls, and many scripts at once. The expected results are those of one Redis."""
 
+import time
+
 import pytest
 
 from gateways import SharedCluster, counter, fields, is_error
-from wire import command
+from wire import command, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 
@@ -103,3 +105,26 @@ def test_the_error_of_a_protected_statement_repeats_no_script(cluster, wire):
 
     assert wire.pipeline([("EVAL", source, 2, "{b}", "{c}")] * 20)[-1] == 21
     assert counter(cluster.primaries[2], "transaction_retries") - before < 5
+
+
+def test_an_expiry_counts_from_the_end_of_a_short_pause(cluster, wire):
+    source = "local old = redis.call('GET', KEYS[1]) return redis.call('SET', KEYS[2], 1, 'PX', 100000)"
+    wire.call("EVAL", source, 2, "{b}", "{c}")
+    cluster.primaries[1].call("CLIENT", "PAUSE", 20_000, "WRITE")
+    wire.send(command("EVAL", source, 2, "{b}", "{c}"))
+    time.sleep(0.1)
+    end_of_pause = time.time() * 1000
+    cluster.primaries[1].call("CLIENT", "UNPAUSE")
+
+    assert wire.read() == "OK"
+    assert wire.call("PEXPIRETIME", "{c}") > end_of_pause + 100_000 - 20
+
+
+def test_scripts_that_wait_for_their_turn_complete_after_their_clients_have_left(cluster, wire):
+    source = "redis.call('INCR', KEYS[1]) for i = 1, 1e7 do end return redis.call('INCR', KEYS[2])"
+
+    for number in range(10):
+        with cluster.connect(cluster.primaries[2]) as client:
+            client.send(command("EVAL", source, 2, f"{{b}}{number}", f"{{c}}{number}"))
+
+    wait_for_value(20, lambda: wire.call("DBSIZE"), 30)

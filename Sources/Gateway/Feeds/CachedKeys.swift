@@ -4,7 +4,13 @@
 /// Thread: the worker's.
 final class CachedKeys {
     /// The memory for the names of all clients of a worker. Only the null list covers the keys beyond it.
-    final class Budget { fileprivate var freeByteCount = 16 << 20 }
+    final class Budget {
+        private static let byteLimit = 16 << 20
+
+        fileprivate var freeByteCount = Budget.byteLimit
+
+        var usedByteCount: Int { Self.byteLimit - freeByteCount }
+    }
 
     private let budget: Budget
     private var names: Set<[UInt8]> = []

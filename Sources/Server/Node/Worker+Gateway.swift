@@ -78,7 +78,7 @@ extension Worker {
             if executor.hasListeners { handleMessages() }
             gateway.continueWork()
         }
-        idleLuaByteCount.store(gateway.idleLuaByteCount, ordering: .relaxed)
+        budgetedByteCount.store(gateway.budgetedByteCount, ordering: .relaxed)
         let byteCount = gateway.queuedByteCount
         if byteCount >> 16 != gatewayByteCount.load(ordering: .relaxed) >> 16 {
             gatewayByteCount.store(byteCount, ordering: .relaxed)

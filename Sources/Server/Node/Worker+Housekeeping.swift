@@ -229,7 +229,7 @@ extension Worker {
     private func measureMemory() {
         let (log, file) = (node.storage.changeLog.memory, node.storage.appendOnlyFile.bufferedByteCount)
         var counted = core.memory.coldOverhead + core.memory.clientBytes + log.backlog + log.slowReplicas + file
-        for worker in node.workers { counted += worker.idleLuaByteCount.load(ordering: .relaxed) }
+        for worker in node.workers { counted += worker.budgetedByteCount.load(ordering: .relaxed) }
         for partition in 0..<core.partitions.count {
             let isFree = executor.tryWithPartitions(.only(partition)) {
                 let keyspace = executor.call.keyspace(ofSlot: partition)

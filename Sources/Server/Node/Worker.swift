@@ -37,7 +37,7 @@ package final class Worker: @unchecked Sendable {
     var gateway: Gateway?
     /// About its `queuedByteCount`. Other workers read it.
     let gatewayByteCount = Atomic<Int>(0)
-    let idleLuaByteCount = Atomic<Int>(0)
+    let budgetedByteCount = Atomic<Int>(0)
     var failedChangeLog = LogThrottle(linesPerSecond: 10)
 
     package var traffic = TrafficMeter()

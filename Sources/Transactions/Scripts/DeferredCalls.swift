@@ -16,6 +16,14 @@ struct DeferredCalls {
         var call: TentativeCall
         /// The number of each command among the calls of the request; nil if its error does not end the attempt.
         var numbers: [Int?] = []
+        /// The most commands to send at once. It follows what the shard has run of the last ones.
+        var window = Int.max
+
+        var nextCall: TentativeCall {
+            var next = call
+            if window < numbers.count { next.subtransaction.commands.removeSubrange(window...) }
+            return next
+        }
     }
 
     /// A shard runs so many commands in about two milliseconds.
@@ -74,10 +82,11 @@ struct DeferredCalls {
         // A shard may run only the first commands of a batch.
         while !due.isEmpty {
             var failed: [Int] = []
-            for (index, answer) in try channel.call(due.map { ($0.node, $0.slot, $0.call) }).enumerated() {
+            for (index, answer) in try channel.call(due.map { ($0.node, $0.slot, $0.nextCall) }).enumerated() {
                 let output = due[index].node == awaited?.node ? awaited?.output : nil
                 let count = Self.read(answer.replies, of: due[index].numbers, failed: &failed, last: output)
                 guard count > 0 else { throw .unexpectedAnswer }
+                due[index].window = 2 * count
                 due[index].numbers.removeFirst(count)
                 due[index].call.subtransaction.commands.removeFirst(count)
             }

@@ -34,7 +34,12 @@ final class LockPlan {
 
     func note(_ statement: Statement, in slot: Int, on node: NodeID) {
         guard statement.command.flags.contains(.write), !writes.contains(where: { $0.node == node }) else { return }
-        writes.append((node, slot, ShardCommand(statement)))
+        // A waiting script must keep no large value, and a probe needs none.
+        var words = statement.words
+        if words.byteCount > 1024 {
+            words = OwnedArguments(statement.words.arguments.arrays.prefix(15).map { Array($0.prefix(128)) })
+        }
+        writes.append((node, slot, ShardCommand(index: 0, database: statement.database, words: words)))
     }
 
     func noteDeparture(of keys: [KeyName], to target: NodeID, _ placement: Placement) {

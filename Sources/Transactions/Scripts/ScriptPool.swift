@@ -1,5 +1,6 @@
 // The fibers and Lua interpreters of one worker's scripts across shards.
 
+internal import ApusCluster
 internal import ApusEngine
 internal import ApusScripting
 
@@ -10,6 +11,8 @@ struct ScriptPool {
     private static let trimmingTickCount = 50
 
     let queue = ScriptQueue()
+    /// The number of scripts that wait for an overdue answer of each node.
+    var stallCounts: [NodeID: Int] = [:]
     /// The memory of the interpreters that no script uses.
     private(set) var idleByteCount = 0
     private var fibers = IdleList<Fiber>()

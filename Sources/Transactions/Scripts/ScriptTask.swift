@@ -1,6 +1,8 @@
 // The fiber of one attempt of a script: when it runs, what it costs, and how long it may wait.
 
+internal import ApusCluster
 internal import ApusEngine
+internal import ApusProtocol
 internal import ApusScripting
 
 /// Thread: the worker's. Only `resume` and `cancel` are called outside the fiber.
@@ -21,6 +23,7 @@ final class ScriptTask {
     private static let callMicroseconds: Int64 = 5
     /// After a wait of this length, other scripts get the CPU that this one was given.
     private static let restMilliseconds: Int64 = 50
+    private static let knownStallMilliseconds: Int64 = 10
 
     /// Waits fail from this steady time on.
     var deadline: Int64
@@ -54,14 +57,16 @@ final class ScriptTask {
 
     private var queue: ScriptQueue { state.context.scripts.queue }
     private var now: Int64 { transport.now }
+    /// The CPU of a shard is not known here. A stalled script that reads all keys may be what has kept that shard busy.
+    private var mayLoadShards: Bool { hints.stallCount > 0 && !state.plan.wholeDatabases.isEmpty }
 
     var ageMilliseconds: Int64 { start.map { now - $0 } ?? 0 }
     var waitedMilliseconds: Int64 { wait.map { now - $0.start } ?? 0 }
     var isSliceOver: Bool { sliceMicroseconds >= Self.sliceMicroseconds }
 
-    /// Whether it computes, or waits for an answer that is not overdue.
+    /// Whether it computes, or waits for its turn or for an answer that is not overdue.
     var isWorking: Bool {
-        guard let wait else { return state.ticket.state != .waiting }
+        guard let wait else { return true }
         return wait.kind == .obstacle
             ? start == nil && hints.pauseCount == 0 && waitedMilliseconds < wait.toleratedMilliseconds
             : waitedMilliseconds < stepTimeoutMilliseconds
@@ -97,7 +102,7 @@ final class ScriptTask {
     /// This time does not count for the deadline. Otherwise, in overload, each script would begin just before it.
     func waitForTurn() throws(AttemptFailure) {
         let (start, end) = (now, now + state.context.patienceMilliseconds - hints.queuedMilliseconds)
-        queue.enter(state.ticket, isLong: hints.stallCount > 0)
+        queue.enter(state.ticket, isLong: mayLoadShards)
         while state.ticket.state == .waiting {
             guard now < end, !isCancelled else { throw .final(.timeout(reason: "too many scripts wait before it")) }
             transport.wake(at: end)
@@ -117,8 +122,7 @@ final class ScriptTask {
     func endTurn() { queue.leave(state.ticket) }
 
     private func keepTurn() throws(AttemptFailure) {
-        // The CPU of a shard is not known here. After a stall, the script may be what has kept that shard busy.
-        let (work, network) = (workMicroseconds + 1, hints.stallCount > 0 ? 0 : networkMicroseconds)
+        let (work, network) = (workMicroseconds + 1, mayLoadShards ? 0 : networkMicroseconds)
         let demand = ScriptQueue.Demand(
             load: Int(work * Int64(ScriptQueue.Demand.fullLoad) / (work + network)),
             byteCount: interpreter?.usedBytes ?? ScriptQueue.Demand.typical.byteCount
@@ -156,7 +160,24 @@ final class ScriptTask {
     }
 
     /// Goes on with the present wait, after the script was undone.
-    func outlastStall() { wait?.kind = .obstacle }
+    func outlastStall(of node: NodeID, _ body: () throws(AttemptFailure) -> Void) throws(AttemptFailure) {
+        let context = state.context
+        wait?.kind = .obstacle
+        context.scripts.stallCounts[node, default: 0] += 1
+        defer {
+            context.scripts.stallCounts[node] = context.scripts.stallCounts[node].flatMap { $0 > 1 ? $0 - 1 : nil }
+        }
+        try body()
+    }
+
+    /// Ends a wait early for a node on which other scripts have stalled. Otherwise each would hold its keys in turn.
+    func requireNoStall(of node: NodeID) throws(AttemptFailure) {
+        guard wait?.kind == .call, hints.stallCount == 0, state.context.scripts.stallCounts[node] != nil else { return }
+        guard waitedMilliseconds < max(Self.knownStallMilliseconds, ageMilliseconds / 2) else {
+            throw .stalled(milliseconds: waitedMilliseconds)
+        }
+        transport.wake(at: now + Self.knownStallMilliseconds)
+    }
 
     /// Returns after the next event of the transport.
     func suspend() throws(AttemptFailure) {
@@ -175,7 +196,7 @@ final class ScriptTask {
             {
                 throw .stalled(milliseconds: waited)
             }
-            if waited >= Self.restMilliseconds, hints.stallCount == 0 {
+            if waited >= Self.restMilliseconds, !mayLoadShards {
                 queue.rest(state.ticket, byteCount: interpreter?.usedBytes ?? 0)
             }
             transport.wake(at: now + Self.restMilliseconds)

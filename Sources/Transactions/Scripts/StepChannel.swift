@@ -131,8 +131,8 @@ final class StepChannel {
 
     /// Waits for the overdue answers of an attempt that is aborted. They show that the next one has a chance.
     func outlastStall() throws(AttemptFailure) {
-        task.outlastStall()
-        _ = try receiveAll(renewsLocks: false)
+        guard let node = awaitedNodes.first else { return }
+        try task.outlastStall(of: node) { () throws(AttemptFailure) in _ = try receiveAll(renewsLocks: false) }
     }
 
     private func receiveAll(renewsLocks: Bool) throws(AttemptFailure) -> [Reply] {
@@ -143,6 +143,7 @@ final class StepChannel {
             case .lost(let reason): loss = reason
             case nil:
                 if renewsLocks { renewLocks() }
+                try task.requireNoStall(of: node)
                 try task.suspend()
                 continue
             }

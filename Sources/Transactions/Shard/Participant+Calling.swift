@@ -57,6 +57,8 @@ extension Participant {
             return .refused("ERR BY and GET options of SORT denied due to insufficient ACL permissions.")
         }
         let map = try admit(work, adding: changes.isEmpty ? [] : .write)
+        // The next attempt has a time after the pause.
+        if hasMetPause, work.statements.contains(where: { $0.command.traits.contains(.usesClock) }) { return .unknown }
         if call.options.contains(.needsMemory), shard.isOutOfMemory { return .outOfMemory }
         try checkCursor(of: work, by: map)
         try checkWatches(of: call.subtransaction)

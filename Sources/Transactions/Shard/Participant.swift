@@ -84,7 +84,8 @@ package final class Participant {
     }
 
     var hasWaitedLong: Bool { shard.now - (waitStart ?? shard.now) >= Self.shortWaitMilliseconds }
-    var hasWaitedForPause: Bool { hasWaitedLong && waitReason == .pause }
+    var hasMetPause: Bool { waitStart != nil && waitReason == .pause }
+    var hasWaitedForPause: Bool { hasWaitedLong && hasMetPause }
 
     // MARK: The node
 
