@@ -3,6 +3,7 @@
 import ApusEngine
 import ApusKeyspace
 import ApusNodeSimulator
+internal import ApusProtocol
 import Testing
 
 @testable import ApusTransactions
@@ -65,7 +66,7 @@ import Testing
     @Test mutating func `counts a slot as all its keys`() {
         var (slot, everything) = (LockSet(), LockSet())
         slot.add(slot: partitions.key(of: "{a}").slot)
-        everything.isEverything = true
+        everything.wholeDatabases = .all
         lockQueue.lock(keys("{a}1"))
 
         #expect([slot, everything, keys("{a}2"), keys("{a}1")].map(lockQueue.isLocked) == [true, true, false, true])

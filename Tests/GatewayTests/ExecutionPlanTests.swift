@@ -45,7 +45,7 @@ private struct Facts: PlanningFacts {
         }
         if calls.count > 1 {
             facts.transaction = Transaction()
-            for (command, words) in calls { facts.transaction?.append(command, words.arguments, command.flags, .none) }
+            for (command, words) in calls { facts.transaction?.append(command, words.arguments) }
             calls = [(TransactionCommands.exec, OwnedArguments(["EXEC".bytes]))]
         }
         defer { extendLifetime(calls) }

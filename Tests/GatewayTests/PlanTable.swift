@@ -3,7 +3,7 @@
 
 let planTable = [
     "declared declared declared": """
-    _ft.dictadd _ft.dictdel flushall flushdb ft._dropdocuments ft.dictadd ft.dictdel
+    _ft.dictadd _ft.dictdel cluster|place flushall flushdb ft._dropdocuments ft.dictadd ft.dictdel
     """,
     "forward forward forward": "function|dump function|list spublish swapdb",
     "here forward declared": """
@@ -49,6 +49,7 @@ let planTable = [
     client|no-evict client|no-touch client|pause client|reply client|setinfo client|setname client|tracking
     client|trackinginfo client|unblock client|unpause clusterscan cluster|addslots cluster|addslotsrange
     cluster|autopilot cluster|bumpepoch cluster|cancelslotmigrations cluster|clock cluster|count-failure-reports
+    cluster|contention
     cluster|countkeysinslot cluster|delslots cluster|delslotsrange cluster|drain cluster|events cluster|everywhere
     cluster|failover cluster|flushslot cluster|flushslots cluster|forget cluster|getkeysinslot
     cluster|getslotmigrations cluster|help cluster|info cluster|keyslot cluster|links cluster|meet

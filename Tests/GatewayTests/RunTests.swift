@@ -371,7 +371,7 @@ private struct HeldKey {
             subtransaction: Subtransaction()
         )
         var locks = LockSet()
-        key.bytes.withBytes { locks.add(worker.node.core.partitions.key($0)) }
+        key.bytes.withBytes { locks.add(worker.node.core.partitions.key($0, in: 0)) }
         let prepared = PreparedTransaction(
             Intent(request, keys: [], time: 0, version: 2),
             locks,

@@ -6,7 +6,10 @@ import Testing
 @Suite struct `A placement` {
     private let all = Placement(.all)
 
-    @Test(arguments: [(0, nil), (1, 8193), (8, 1032), (9, 9225), (15, 15375), (62, 7998), (63, nil), (900, nil)] as [(Int, Int?)])
+    @Test(
+        arguments: [(0, nil), (1, 8193), (8, 1032), (9, 9225), (15, 15375), (62, 7998), (63, nil), (900, nil)]
+            as [(Int, Int?)]
+    )
     func `gives a database its lasting slot`(database: Int, expected: Int?) {
         #expect(all.slot(ofDatabase: database) == expected)
     }
@@ -25,7 +28,11 @@ import Testing
         for end in record.indices { #expect(Array(record[..<end]).withBytes { PlacementRule(record: $0) } == nil) }
     }
 
-    @Test(arguments: [("", ""), ("9,8 10-15", "8-15"), ("3 1 1-1", "1 3"), ("2-1", nil), ("-1", nil), ("1-", nil), ("x", nil)] as [(String, String?)])
+    @Test(
+        arguments: [
+            ("", ""), ("9,8 10-15", "8-15"), ("3 1 1-1", "1 3"), ("2-1", nil), ("-1", nil), ("1-", nil), ("x", nil),
+        ] as [(String, String?)]
+    )
     func `is written as numbers and ranges`(text: String, expected: String?) {
         #expect(DatabaseRanges(parsing: Array(text.utf8))?.description == expected)
     }
