@@ -76,7 +76,8 @@ final class SimulatedTransactions {
             if kind == .withoutLocks { for number in awake { cluster[number].transactions.skipLocks(true) } }
             let mayPipeline = pipeliner == nil && kind != .withoutLocks && Bool.random(using: &cluster.random)
             if mayPipeline { beginPipeline(on: entry, in: cluster) } else { begin(on: entry, in: cluster) }
-            if Int.random(in: 0..<100, using: &cluster.random) == 0 {
+            // No pipeline begins during a burst, and the run without order needs many.
+            if kind != .withoutOrder, Int.random(in: 0..<100, using: &cluster.random) == 0 {
                 for _ in 0..<Self.burstCount { begin(on: entry, in: cluster) }
             }
         }
