@@ -124,9 +124,18 @@ struct Shedding: Equatable, Sendable {
         // One slot of another shard stands for the whole weight of the target.
         guard let foreign = (0..<slotCount).first(where: { !owned.contains($0) }) else { return SlotSet() }
         weights[foreign] = Double(max(0, target))
-        let chosen = SlotBalance.shares([owned, SlotSet([foreign])], weights: weights, tolerance: 0.02)[1].intersection(
-            owned
-        )
+        let gap = owned.reduce(0) { $0 + weights[$1] } - weights[foreign]
+        // A slot that weighs nearly the whole gap would only turn it around, and noise could send the slot back.
+        func canMove(_ slot: Int) -> Bool {
+            weights[slot] <= 0.8 * gap && SlotCosts.room(for: costs.bytes[slot]) <= room ?? .max
+        }
+        // Two large slots part first. After light ones have left, the gap would be too small for that.
+        let large = owned.filter { weights[$0] > gap / 3 }.sorted { (weights[$0], $1) > (weights[$1], $0) }
+        if gap > 0, let slot = large.dropFirst().first(where: canMove) { return SlotSet([slot]) }
+
+        let fixed = SlotSet(owned.filter { !canMove($0) } + [foreign])
+        let shares = SlotBalance.shares([owned, SlotSet([foreign])], weights: weights, tolerance: 0.02, fixed: fixed)
+        let chosen = shares[1].intersection(owned)
 
         var (batch, byteCount) = (SlotSet(), 0.0)
         for slot in chosen.sorted(by: { (weights[$0], $0) > (weights[$1], $1) }).prefix(

@@ -8,13 +8,17 @@ struct SlotBalance {
     private var loads: [Double]
     private let weights: [Double]
     private let mean: Double
+    private let fixed: SlotSet
 
     /// Returns the new slots of each shard.
     ///
     /// - Parameters:
     ///   - weights: a finite number that is not negative for each slot.
     ///   - tolerance: the fraction of the mean by which a shard may differ from it.
-    static func shares(_ shares: [SlotSet], weights: [Double], tolerance: Double) -> [SlotSet] {
+    ///   - fixed: the slots that count for their shards, but stay there.
+    static func shares(_ shares: [SlotSet], weights: [Double], tolerance: Double, fixed: SlotSet = SlotSet())
+        -> [SlotSet]
+    {
         let loads = shares.map { $0.reduce(0) { $0 + weights[$1] } }
         // A slot above the fair share gets a shard for itself, and the other shards share the rest.
         var (total, count) = (loads.reduce(0, +), Double(shares.count))
@@ -22,7 +26,13 @@ struct SlotBalance {
             guard count > 1, weight > total / count else { break }
             (total, count) = (total - weight, count - 1)
         }
-        var balance = SlotBalance(shares: shares, loads: loads, weights: weights, mean: total / max(1, count))
+        var balance = SlotBalance(
+            shares: shares,
+            loads: loads,
+            weights: weights,
+            mean: total / max(1, count),
+            fixed: fixed
+        )
         while balance.exchange(tolerance: tolerance) {}
         return balance.shares
     }
@@ -45,7 +55,7 @@ struct SlotBalance {
     }
 
     private func choose(from source: Int, for target: Int) -> SlotSet {
-        let owned = Array(shares[source].reversed())
+        let owned = Array(shares[source].subtracting(fixed).reversed())
         // Rounding errors must not pass for a gain.
         let gap = (loads[source] - loads[target]) * (1 - 1e-9)
         var room = min(loads[source] - mean, mean - loads[target])

@@ -15,6 +15,8 @@ extension Node {
     private static let countingSeconds: UInt32 = 3
     /// The memory of a slot with more keys is estimated from this many.
     private static let sampleCount = 100
+    /// The steps of a scan for which a partition stays locked.
+    private static let scanStepCount = 512
 
     /// Samples the memory of each slot.
     ///
@@ -31,8 +33,34 @@ extension Node {
                     }
                 }
             }
+            let placement = core.onFirstWorker { $0.placement }
+            for database in placement.databases.numbers where database < core.partitions.databaseCount {
+                guard let slot = placement.slot(ofDatabase: database) else { continue }
+                costs.bytes[slot] += Double(byteCount(ofDatabase: database, in: slot))
+            }
             report(costs)
         }
+    }
+
+    /// Visits all keys of a single-shard database. A sample would misjudge one long queue among many small keys.
+    private func byteCount(ofDatabase database: Int, in slot: Int) -> Int {
+        var progress = (position: UInt64(0), byteCount: 0)
+        repeat {
+            progress = core.onFirstWorker { [progress] executor in
+                var (position, sum) = progress
+                executor.withPartitions(.only(executor.core.partitions.partition(ofSlot: slot))) {
+                    let keyspace = executor.call.keyspace(ofSlot: slot)
+                    for _ in 0..<Self.scanStepCount {
+                        position = keyspace.scan(slot: slot, of: database, at: position) {
+                            sum += keyspace.memoryUsage(of: $0)
+                        }
+                        if position == 0 { break }
+                    }
+                }
+                return (position, sum)
+            }
+        } while progress.position != 0 && !lifecycle.hasEnded
+        return progress.byteCount
     }
 
     private func countTicks() -> [Double] {
@@ -60,7 +88,7 @@ private func estimatedByteCount(ofSlot slot: Int, sampling limit: Int, on execut
     var total = 0.0
     executor.withPartitions(.only(executor.core.partitions.partition(ofSlot: slot))) {
         let keyspace = executor.call.keyspace(ofSlot: slot)
-        for database in keyspace.usedDatabases {
+        for database in keyspace.usedDatabases where executor.placement.slot(ofDatabase: database) == nil {
             var (bytes, count) = (0, 0)
             keyspace.forEachKey(inSlot: slot, of: database) { entry in
                 (bytes, count) = (bytes + keyspace.memoryUsage(of: entry), count + 1)

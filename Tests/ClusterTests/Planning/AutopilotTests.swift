@@ -84,6 +84,30 @@ import Testing
         #expect(costs.slots(fitting: 100, preferring: planned, among: owned).isEmpty)
     }
 
+    /// Returns the slots that leave a shard with two large slots, 0 and 1, and a hundred light ones.
+    private func shed(toWeight target: Int, room: Int? = nil, byLoad: Bool = false) -> SlotSet {
+        var costs = SlotCosts()
+        for slot in 0..<102 { costs.bytes[slot] = slot < 2 ? 3000 : 20 }
+        if byLoad { (costs.time, costs.bytes) = (costs.bytes, costs.time) }
+        let shedding = Shedding(memory: byLoad ? 0 : 8000, load: byLoad ? 8000 : 0, target: target, room: room)
+        return shedding.choose(among: SlotSet(0..<102), by: costs)
+    }
+
+    @Test(arguments: [0, 2100, 4000], [false, true]) func `parts two large slots`(target: Int, byLoad: Bool) {
+        #expect(shed(toWeight: target, byLoad: byLoad) == SlotSet([1]))
+    }
+
+    @Test func `moves light slots in place of a large one that does not fit`() {
+        #expect(shed(toWeight: 2000, room: 3000) == SlotSet(2..<102))
+    }
+
+    @Test func `keeps a large slot that would only turn the difference around`() {
+        var costs = SlotCosts()
+        costs.bytes[0..<2] = [1000, 1000]
+
+        #expect(Shedding(memory: 2000, load: 0, target: 950).choose(among: SlotSet(0..<9), by: costs).isEmpty)
+    }
+
     @Test(arguments: [0, 1]) mutating func `keeps three shards after a drain and a death`(quorum: Int) {
         var members = members([["a", "b"], ["b", "c"], ["c", "a"]])
         members[0].report?.flags = .isDraining
