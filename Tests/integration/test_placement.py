@@ -9,17 +9,12 @@ import differential
 import test_gateway_differential as plain
 import test_gateway_script_differential as scripts
 import test_redis8_mode
-from gateways import TAGS, Cluster, Repeater, SharedCluster, counter, is_error, multi, shard_of, slot_of, start_member
+from gateways import TAGS, Cluster, Repeater, SharedCluster, counter, is_error, multi, shard_of, start_member
 from nodes import wait_for_cluster
+from placed_keys import KEYS, NAME, SLOTS, TAG, connect, fill, has_all, size
 from wire import command, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
-NAME = "single-shard-databases"
-#: The slots are those of the formula in docs/internals/placement.md.
-SLOTS = {3: 12291, 8: 1032, 9: 9225}
-#: A tag with the slot of database 8, by which `Cluster` moves it.
-TAG = next(tag for number in itertools.count() if slot_of(tag := f"{{{number}}}") == SLOTS[8])
-KEYS = [f"key{number}" for number in range(40)]
 
 
 @pytest.fixture(scope="module")
@@ -31,25 +26,6 @@ def shared(lasting, workers):
 @pytest.fixture
 def cluster(shared, request):
     yield from shared.lend(request)
-
-
-def connect(cluster, database, node=None):
-    wire = cluster.connect(node or cluster.replica(2))
-    assert wire.call("SELECT", database) == "OK"
-    return wire
-
-
-def fill(wire):
-    assert wire.call("MSET", *(word for key in KEYS for word in (key, key))) == "OK"
-
-
-def has_all(wire):
-    return wire.call("MGET", *KEYS) == [key.encode() for key in KEYS]
-
-
-def size(node, database):
-    with node.wire() as wire:
-        return wire.pipeline([("SELECT", database), ("DBSIZE",)])[1]
 
 
 def rule(node):

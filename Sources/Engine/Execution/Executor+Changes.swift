@@ -89,6 +89,7 @@ extension Executor: CallHost {
     }
 
     public func databaseDidChange(_ database: Int?) {
+        if let database, recorder?.isMovingSlots == true, call.command.coversDatabase { host.willFlush(database) }
         call.hold.set.forEach { report(.invalidated(database: database), in: $0) }
         // Tracking clients get one message for all partitions.
         if core.trackingTotals.hasClients || core.trackingTotals.keyCount > 0 { tracker.invalidateEverything() }

@@ -58,6 +58,8 @@ public protocol ExecutorHost: AnyObject {
     var hasEnded: Bool { get }
     /// Runs `body` on a new thread.
     func startThread(_ body: @escaping @Sendable () -> Void)
+    /// FLUSHDB is about to remove keys, while slots move.
+    func willFlush(_ database: Int)
     /// FLUSHALL is about to remove all keys.
     func willFlushAll()
     /// FLUSHALL has removed all keys. All partitions are still locked.
@@ -511,6 +513,7 @@ private final class NoHost: ExecutorHost, Sendable {
     func startThread(_ body: @escaping @Sendable () -> Void) { body() }
     func log(_ text: String, isWarning: Bool) {}
     func logForScript(_ text: String, level: Int) {}
+    func willFlush(_ database: Int) {}
     func willFlushAll() {}
     func didFlushAll() {}
     func serveWhileStalled(includingClients: Bool, sleeps: Bool) {}

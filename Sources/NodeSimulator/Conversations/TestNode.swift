@@ -56,6 +56,7 @@ public final class TestNode {
 
         var whileStalled: () -> Void = {}
 
+        func willFlush(_ database: Int) {}
         func willFlushAll() {}
         func didFlushAll() {}
         func serveWhileStalled(includingClients: Bool, sleeps: Bool) { whileStalled() }

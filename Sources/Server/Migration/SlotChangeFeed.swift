@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusPersistence
 internal import ApusProtocol
 internal import Synchronization
 
@@ -12,11 +13,14 @@ internal import Synchronization
 /// Thread: one at a time.
 final class CommandSlots: @unchecked Sendable {
     enum Subject: Equatable {
-        case slot(Int)
+        /// MOVE and COPY can name a database besides the selected one.
+        case slot(Int, otherDatabase: Int?)
         /// The command names keys of several slots. The executor adds its result for each of them.
         case severalSlots
         /// A flush may remove all keys of these slots.
         case everything(in: Range<Int>)
+        /// FLUSHDB in a database that has keys in all slots.
+        case spreadDatabase
         case placement
         /// The command has no keys, or is unknown.
         case nothing
@@ -34,15 +38,18 @@ final class CommandSlots: @unchecked Sendable {
     func subject(of command: Bytes, in database: Int) -> Subject {
         guard let found = parse(command) else { return .nothing }
         if case .allValues = found.scope {
-            let slot = found.coversDatabase ? placement.slot(ofDatabase: database) : nil
-            return .everything(in: slot.map { $0..<$0 + 1 } ?? 0..<slotCount)
+            guard found.coversDatabase else { return .everything(in: 0..<slotCount) }
+            return placement.slot(ofDatabase: database).map { .everything(in: $0..<$0 + 1) } ?? .spreadDatabase
         }
         if found.keys.isEmpty, requests[0].count == 2, PlacementRule(record: requests[0][1]) != nil {
             return .placement
         }
-        var subject = Subject.nothing
+        var (subject, otherDatabase) = (Subject.nothing, Int?.none)
+        found.forEachKey(in: requests[0], selected: database, databaseCount: partitions.databaseCount) {
+            if $1 != database { otherDatabase = $1 }
+        }
         placement.forEachSlot(of: found, requests[0], in: database) {
-            let slot = Subject.slot($0)
+            let slot = Subject.slot($0, otherDatabase: otherDatabase)
             subject = subject == .nothing || subject == slot ? slot : .severalSlots
         }
         return subject
@@ -77,6 +84,7 @@ final class CommandSlots: @unchecked Sendable {
 final class SlotChangeFeed: Sendable {
     private struct State {
         var exports: [SlotExport] = []
+        var imports: [SlotMigration] = []
         let commands: CommandSlots
     }
 
@@ -86,6 +94,8 @@ final class SlotChangeFeed: Sendable {
 
     func add(_ export: SlotExport) { state.withLock { $0.exports.append(export) } }
     func remove(_ export: SlotExport) { state.withLock { $0.exports.removeAll { $0 === export } } }
+    func addImport(_ migration: SlotMigration) { state.withLock { $0.imports.append(migration) } }
+    func removeImport(_ migration: SlotMigration) { state.withLock { $0.imports.removeAll { $0 === migration } } }
 
     /// As in `ChangeRecorder`.
     func movingKeys(ofSpanning command: Bytes, in database: Int) -> [KeyName] {
@@ -100,21 +110,57 @@ final class SlotChangeFeed: Sendable {
         }
     }
 
-    /// Posts each change to the export of its slot. Returns the changes that a migration cannot pass on.
-    func record(_ effects: Effects) -> [CommandSlots.Subject] {
+    /// Lists the moving keys that FLUSHDB is about to remove. All partitions are locked.
+    func willFlush(_ database: Int, _ call: Call) {
+        let (exports, placement) = state.withLock { ($0.exports, $0.commands.placement) }
+        guard placement.slot(ofDatabase: database) == nil else { return }
+        for export in exports where export.targetKind == .apus && placement.hasDatabase(in: export.migration.slots) {
+            let removals = ExportFlushes.removals(of: export.migration.slots, in: database, call)
+            export.flushes.withLock { $0.prepare(removals) }
+        }
+    }
+
+    /// Posts each change to the export of its slot. Returns the changes that may end migrations, and the migrations
+    /// that have failed to follow the flush of a spread database.
+    func record(_ effects: Effects) -> (others: [CommandSlots.Subject], failed: [SlotMigration]) {
         state.withLock { state in
-            var others: [CommandSlots.Subject] = []
+            var (others, failed) = ([CommandSlots.Subject](), [SlotMigration]())
             effects.forEach { database, command in
                 switch state.commands.subject(of: command, in: database) {
-                case .slot(let slot):
+                case .slot(let slot, let otherDatabase):
                     for export in state.exports where export.migration.slots.contains(slot) {
+                        if otherDatabase != nil { export.flushes.withLock { $0.noteCommandAcrossDatabases() } }
                         export.events.post(.change(command.array, database: database))
                     }
+                    for migration in state.imports where migration.slots.contains(slot) {
+                        migration.flushes.withLock { flushes in
+                            flushes.noteChange(in: database)
+                            if let otherDatabase { flushes.noteChange(in: otherDatabase) }
+                        }
+                    }
+                case .spreadDatabase:
+                    others.append(.spreadDatabase)
+                    failed += Self.passFlush(of: database, state)
                 case .nothing, .severalSlots: break
                 case let other: others.append(other)
                 }
             }
-            return others
+            return (others, failed)
         }
+    }
+
+    /// Returns the migrations that cannot go on.
+    private static func passFlush(of database: Int, _ state: State) -> [SlotMigration] {
+        var failed: [SlotMigration] = []
+        for export in state.exports where export.migration.current != .isGranted {
+            let removals = export.flushes.withLock { $0.take() }
+            if removals == nil { failed.append(export.migration) }
+            for command in removals ?? [] { export.events.post(.change(command, database: database)) }
+        }
+        for migration in state.imports {
+            migration.flushes.withLock { $0.noteOwnFlush(of: database) }
+            if migration.flushes.withLock({ $0.hasLostKeys }) { failed.append(migration) }
+        }
+        return failed
     }
 }

@@ -35,6 +35,7 @@ final class SlotExport: Sendable {
     let events: Mailbox<Event>
     /// Whether writes to the migrating slots are sent as events.
     let isRecording = Atomic<Bool>(false)
+    let flushes = Mutex(ExportFlushes())
     let request: SlotExportRequest
     /// Whether the target has asked for the slots, with a `MigrationTask`.
     let isOfTask: Bool

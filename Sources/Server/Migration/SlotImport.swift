@@ -109,6 +109,7 @@ extension SlotMigrations {
     private func conclude(_ migration: SlotMigration, _ executor: Executor) {
         executor.withPartitions(core.partitions.all) {
             for slot in migration.slots { executor.call.keyspace(ofSlot: slot).reveal(slot) }
+            changes.removeImport(migration)
             storage.changeLog.append(words: migration.end)
             tellRedisReplicas(of: migration)
             storage.changeLog.migrationsDidChange(by: -1, executor)

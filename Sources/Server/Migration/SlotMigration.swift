@@ -55,6 +55,7 @@ package final class SlotMigration: Sendable {
     let target: NodeID?
     let createdAt = Clock.steadyMilliseconds()
     private let state: Mutex<Progress>
+    let flushes = Mutex(ImportFlushes())
 
     package init(
         name: NodeID,

@@ -4,6 +4,7 @@ package import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -173,29 +174,39 @@ package final class SlotMigrations: Sendable {
 
     // MARK: Events that end migrations
 
-    /// Passes changes to the exports. A flush ends the migrations of its slots. Partitions are locked.
+    /// Passes changes to the exports. A flush ends the migrations of its slots, with the exception in
+    /// MigrationFlushes.swift. Partitions are locked.
     func record(_ effects: Effects) {
-        for change in changes.record(effects) {
-            if case .everything(let slots) = change {
-                endMigrations(flushed: slots)
-            } else {
-                endExports(of: 0..<slotCount, because: "The placement of the databases has changed")
+        let (others, failed) = changes.record(effects)
+        for change in others {
+            switch change {
+            case .everything(let slots): endFlushedMigrations { slots.contains(where: $0.slots.contains) }
+            case .spreadDatabase:
+                endFlushedMigrations { migration in
+                    !core.partitions.placement.hasDatabase(in: migration.slots) || failed.contains { $0 === migration }
+                }
+            default: endExports(because: "The placement of the databases has changed") { _ in true }
             }
         }
     }
 
-    private func endExports(of slots: Range<Int>, because message: String) {
+    /// Ends an import that lacks keys because of a flush. All changes of its source have run.
+    func checkFlushes(of migration: SlotMigration) {
+        migration.flushes.withLock { $0.noteLastChange() }
+        if migration.flushes.withLock({ $0.hasLostKeys }) { endFlushedMigrations { $0 === migration } }
+    }
+
+    private func endExports(because message: String, where isAffected: (SlotMigration) -> Bool) {
         // Granted slots may have their new owner already.
-        for migration in all
-        where migration.isExport && migration.current != .isGranted && slots.contains(where: migration.slots.contains) {
+        for migration in all where migration.isExport && migration.current != .isGranted && isAffected(migration) {
             end(migration, .failed, message)
         }
     }
 
-    private func endMigrations(flushed slots: Range<Int>) {
+    private func endFlushedMigrations(where isAffected: (SlotMigration) -> Bool) {
         let message = "Data was flushed"
-        endExports(of: slots, because: message)
-        for migration in imports where slots.contains(where: migration.slots.contains) {
+        endExports(because: message, where: isAffected)
+        for migration in imports where isAffected(migration) {
             abandonImport(migration, SlotMigrationFailure(message), evenIfGranted: true)
             cluster?.tell { $0.state.giveUpImport(migration.name) }
         }

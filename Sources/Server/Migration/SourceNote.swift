@@ -17,6 +17,8 @@ package enum SourceNote {
     case time(Int64)
     /// `LIBRARY source`: a library of functions, which the target loads if it lacks it.
     case library([UInt8])
+    /// `FLUSHED database`: the commands before this note have removed all moving keys of the database.
+    case flushed(Int)
     /// `KEY key name number …`, as `SlotEncoder` writes it.
     case key([UInt8], KeyNote)
 
@@ -33,6 +35,8 @@ package enum SourceNote {
             self = .serves(words[4].isWord("1"))
         } else if words[3].isWord("TIME"), let time = parseInteger(words[4]) {
             self = .time(time)
+        } else if words[3].isWord("FLUSHED"), let database = parseInteger(words[4]) {
+            self = .flushed(Int(clamping: database))
         } else if words[3].isWord("LIBRARY") {
             self = .library(words[4].array)
         } else {
@@ -43,6 +47,7 @@ package enum SourceNote {
     static func command(size: Int) -> [UInt8] { command("SIZE", Array("\(size)".utf8)) }
     static func command(serves: Bool) -> [UInt8] { command("SERVES", Array((serves ? "1" : "0").utf8)) }
     static func command(time: Int64) -> [UInt8] { command("TIME", Array("\(time)".utf8)) }
+    static func command(flushed database: Int) -> [UInt8] { command("FLUSHED", Array("\(database)".utf8)) }
     static func command(library: [UInt8]) -> [UInt8] { command("LIBRARY", library) }
 
     private static func command(_ name: String, _ value: [UInt8]) -> [UInt8] {

@@ -22,6 +22,7 @@ extension Worker {
             if current.migration.hasEnded { executor.session?.obstacles.insert(.closing) }
         case .serves(let serves): current.doesSourceServe = serves
         case .time(let time): node.storage.logicalClock.observe(time)
+        case .flushed(let database): current.migration.flushes.withLock { $0.noteSourceFlush(of: database) }
         case .library(let source): current.libraries.append(source)
         case .key(let name, let note): current.keyNotes.append((name, executor.call.database, note))
         }

@@ -28,6 +28,7 @@ extension Worker {
                 if keyspace.count(inSlot: slot) > 0 { _ = executor.flush(slot: slot, lazily: true) }
                 keyspace.hide(slot)
             }
+            node.slotMigrations.changes.addImport(migration)
             node.storage.changeLog.migrationsDidChange(by: 1, executor)
             node.storage.changeLog.append(words: migration.beginning)
             node.slotMigrations.tellRedisReplicas(of: migration)
@@ -187,6 +188,7 @@ extension Worker {
 
     private func requestOwnership(_ id: Int64) {
         guard let client = clients[id], let current = client.slotImport else { return }
+        node.slotMigrations.checkFlushes(of: current.migration)
         node.slotMigrations.checkRoomLeft(by: current.migration)
         loadLibraries(of: current)
         guard !current.migration.hasEnded else { return }

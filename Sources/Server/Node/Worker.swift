@@ -243,6 +243,7 @@ extension Worker: ExecutorHost {
 
     package func giveUpImports() -> Bool { node.slotMigrations.giveUpImportForMemory() }
 
+    package func willFlush(_ database: Int) { node.slotMigrations.changes.willFlush(database, executor.call) }
     package func willFlushAll() { node.storage.saver.discardRunningSave() }
     package func didFlushAll() { node.storage.saver.saveAfterFlush(configuration, executor) }
 
