@@ -33,7 +33,10 @@ REQUIREMENTS = OWN_TESTS / "requirements.txt"
 FOLDER = ROOT / ".cache/libraries"
 VENV = FOLDER / "venv"
 PYTHON = VENV / "bin/python"
-MODES = ["standalone", "gateway"]
+MODES = ["standalone", "gateway", "single-shard"]
+#: Only these suites run in the mode "single-shard". The tests of rq choose this database themselves.
+JOB_QUEUES = ("rq", "dramatiq", "bullmq", "saq")
+QUEUE_DATABASE = 4
 #: The ordinary ports of the shards. redisvl's tests name the first two.
 CLUSTER_PORTS = [7000, 7001, 7002]
 
@@ -200,8 +203,12 @@ def unpack(suite: Suite, folder: Path) -> Path:
 
 @contextlib.contextmanager
 def serving(server: Server, mode: str, folder: Path) -> Iterator[None]:
-    if mode == "gateway":
-        with running_cluster(folder, *server.options, ports=[*range(server.port, server.port + 3), *CLUSTER_PORTS]):
+    if mode != "standalone":
+        options = [*server.options, *(["--single-shard-databases", "1-15"] if mode == "single-shard" else [])]
+        ports = [*range(server.port, server.port + 3), *CLUSTER_PORTS]
+        if mode == "single-shard":
+            ports[:2] = ports[1], ports[0]  # The first shard has the database, so the tests enter at another.
+        with running_cluster(folder, *options, ports=ports):
             yield
         return
     node = Node("apus", folder, *server.options, "--enable-debug-command", "yes", port=server.port)
@@ -225,7 +232,7 @@ def run_suite(name: str, mode: str, is_quick: bool, folder: Path) -> None:
     command += ["--tb=short", f"--junit-xml={report}", f"--basetemp={folder / 'temporary'}"]
     # The rest of the environment may have keys of outside services, or other addresses of Redis.
     environment = {"PATH": f"{VENV / 'bin'}:{os.defpath}", "HOME": str(folder), "PYTHONPATH": str(OWN_TESTS)}
-    url = suite.server.url
+    url = suite.server.url + (f"/{QUEUE_DATABASE}" if mode == "single-shard" else "")
     environment |= {"REDIS_URL": url, "REDIS_OM_URL": f"{url}?decode_responses=True", "PYTHONHASHSEED": "0"}
     if mode == "gateway":
         command += suite.cluster_options
@@ -295,10 +302,10 @@ def main() -> int:
 
     install()
     modes = [arguments.mode] if arguments.mode else MODES
-    runs = [(name, mode) for name in arguments.suites for mode in modes]
+    runs = [(name, mode) for name in arguments.suites for mode in modes if mode != "single-shard" or name in JOB_QUEUES]
     if arguments.quick and not arguments.mode:
         # Other parts of ./test cover scripts on one server.
-        runs = [(name, mode) for name, mode in runs if mode == "gateway" or SUITES[name].server != FOR_SCRIPTS]
+        runs = [(name, mode) for name, mode in runs if mode != "standalone" or SUITES[name].server != FOR_SCRIPTS]
     names: dict[str, list[str]] = {}
     for name, mode in runs:
         report_of(name, mode).unlink(missing_ok=True)

@@ -16,6 +16,7 @@ import pytest
 
 import tool
 from gateways import Cluster, Repeater, counter, role, start_member
+from placed_keys import TAG, size
 from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -111,3 +112,20 @@ def test_jobs_with_undeclared_keys_run_once_through_failovers_and_a_reshard(star
         run_one_round(applications)
 
     assert counter(entry, "cross_shard_refusals") == 0
+
+
+@pytest.mark.slow
+def test_jobs_in_a_single_shard_database_run_once_through_its_failover_and_its_move(start, workers, tmp_path):
+    cluster = Cluster([start_member(start, "--single-shard-databases", 8, workers=workers) for _ in range(4)])
+    entry = cluster.primaries[2]
+    url, programs = f"redis://127.0.0.1:{entry.gateway.port}/8", ["rq_jobs.py", "bullmq_jobs.py", "dramatiq_jobs.py"]
+    with cluster.connections as stack:
+        applications = [stack.enter_context(Application(each, url, tmp_path)) for each in programs]
+        for application in applications:
+            stack.enter_context(Repeater(application.run_round, step_count=1))
+        cluster.fail_over(0)
+        cluster.wait_for_rest()
+        cluster.move_atomically(TAG, 1)
+
+    assert [size(node, 8) > 0 for node in cluster.primaries] == [False, True, False]
+    assert entry.gateway.call("DBSIZE") == 0

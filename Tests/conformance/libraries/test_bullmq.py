@@ -1,29 +1,32 @@
 """BullMQ with its default prefix, which has no hash tag. The tests take the jobs themselves, so they never wait."""
 
+import os
+
 import bullmq
 import pytest
 import redis
 
 TOKEN = "token"
+URL = os.environ["REDIS_URL"]
 
 
 @pytest.fixture
 def server():
-    with redis.Redis() as connection:
+    with redis.Redis.from_url(URL) as connection:
         connection.flushall()
         yield connection
 
 
 @pytest.fixture
 async def queue(server):
-    queue = bullmq.Queue("jobs")
+    queue = bullmq.Queue("jobs", {"connection": URL})
     yield queue
     await queue.close()
 
 
 @pytest.fixture
 async def worker(queue):
-    worker = bullmq.Worker(queue.name, None, {"autorun": False})
+    worker = bullmq.Worker(queue.name, None, {"connection": URL, "autorun": False})
     yield worker
     await worker.close(force=True)
 
@@ -68,7 +71,7 @@ async def test_a_job_fails_after_its_attempts_and_can_be_retried(queue, worker):
 
 async def test_a_parent_gets_the_results_of_its_children(queue, worker):
     parent, *children = ({"name": name, "queueName": queue.name, "data": {}} for name in ("parent", "a", "b"))
-    flows = bullmq.FlowProducer()
+    flows = bullmq.FlowProducer(URL)
     job = (await flows.add(parent | {"children": children}))["job"]
     assert await complete_all(worker) == ["a", "b", "parent"]
     assert sorted((await job.getChildrenValues()).values()) == ["a", "b"]

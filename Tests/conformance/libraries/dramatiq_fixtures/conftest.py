@@ -1,5 +1,6 @@
 """The fixtures of Dramatiq's tests of Redis, which its source package lacks."""
 
+import os
 from collections.abc import Iterator
 
 import dramatiq
@@ -10,7 +11,7 @@ from tests.common import worker  # type: ignore[import-not-found]
 
 @pytest.fixture
 def redis_broker() -> RedisBroker:
-    broker = RedisBroker()  # type: ignore[no-untyped-call]
+    broker = RedisBroker(url=os.environ["REDIS_URL"])  # type: ignore[no-untyped-call]
     broker.client.flushall()
     dramatiq.set_broker(broker)
     return broker
