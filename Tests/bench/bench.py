@@ -32,7 +32,7 @@ from maintenance import Maintenance
 from messages import Messages
 from moving import moving
 from nodes import commands_of
-from production import production
+from production import production, single_shard
 from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
@@ -46,6 +46,7 @@ from writes_while_saving import writes_while_saving
 #: The parts of the benchmark in their default order, each with the function that runs it.
 PARTS = {
     "production": production,
+    "single-shard": single_shard,
     "throughput": lambda *setting: CPU(*setting).throughput(cluster=False),
     "cluster": lambda *setting: CPU(*setting).throughput(cluster=True),
     "single": lambda *setting: CPU(*setting).single_client(),
@@ -106,7 +107,8 @@ def main():
         sys.exit("bench: Redis 8.8 and Valkey 9.1 are missing, so there is nothing to compare with. Install micromamba")
 
     with tempfile.TemporaryDirectory(prefix="apus-bench-") as folder:
-        for part in arguments.parts or PARTS:
+        # The part "production" includes "single-shard".
+        for part in arguments.parts or [name for name in PARTS if name != "single-shard"]:
             PARTS[part](pathlib.Path(folder), servers, arguments.quick)
             if arguments.charts:
                 charts.draw(Report.tables, arguments.charts)

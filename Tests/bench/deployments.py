@@ -9,7 +9,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Self
 
@@ -25,6 +25,8 @@ BUS_PORT_OFFSET = 10_000
 #: The directives that Redis takes from the file of `apus init`.
 SHARED_DIRECTIVES = ("bind", "appendonly", "maxmemory", "user", "masteruser", "masterauth")
 TIMEOUT_SECONDS = 120
+#: A single-shard database of the second shard. Programs enter at the first.
+QUEUE_DATABASE = 9
 
 
 @dataclass(frozen=True)
@@ -34,14 +36,16 @@ class Login:
     port: int
     user: str
     password: str
+    database: int = 0
 
     @property
     def url(self) -> str:
-        return f"redis://{self.user}:{self.password}@127.0.0.1:{self.port}"
+        return f"redis://{self.user}:{self.password}@127.0.0.1:{self.port}/{self.database}"
 
     def connect(self) -> Wire:
         wire = Wire(("127.0.0.1", self.port), TIMEOUT_SECONDS)
         assert wire.call("AUTH", self.user, self.password) == "OK"
+        assert not self.database or wire.call("SELECT", self.database) == "OK"
         return wire
 
 
@@ -112,6 +116,9 @@ class Deployment:
     relays: Relays
     has_archive: bool
 
+    def in_database(self, database: int) -> Self:
+        return replace(self, app=replace(self.app, database=database))
+
     def cpu_seconds(self) -> float:
         return sum(member.cpu_seconds() for shard in self.shards for member in shard)
 
@@ -158,7 +165,7 @@ def formed_shards(members: Sequence[Member]) -> list[list[Member]]:
     by_id = {member.call("CLUSTER", "MYID"): member for member in members}
     shards = [[by_id[node[2]] for node in nodes] for _, _, *nodes in sorted(views[0])]
     is_formed = (
-        [len(shard) for shard in shards] == [COPY_COUNT] * SHARD_COUNT
+        [len(shard) for shard in shards] == [len(members) // SHARD_COUNT] * SHARD_COUNT
         and all(primary.online_replica_count() == len(replicas) for primary, *replicas in shards)
         and all(fields(member.call("CLUSTER", "INFO"))["cluster_state"] == "ok" for member in members)
     )
@@ -166,9 +173,9 @@ def formed_shards(members: Sequence[Member]) -> list[list[Member]]:
 
 
 @contextlib.contextmanager
-def apus_cluster(folder: Path, is_relayed: bool = False) -> Iterator[Deployment]:
+def apus_cluster(folder: Path, is_relayed: bool = False, copy_count: int = COPY_COUNT) -> Iterator[Deployment]:
     """Programs enter at the gateway of a replica, as two thirds of them do if they choose any node."""
-    ports = [free_port() for _ in range(SHARD_COUNT * COPY_COUNT)]
+    ports = [free_port() for _ in range(SHARD_COUNT * copy_count)]
     announced = {port: free_port() if is_relayed else port for port in ports}
     gateways = {port: free_port() for port in ports}
     routes = {announced[port] + offset: port + offset for port in ports for offset in (0, BUS_PORT_OFFSET)}
@@ -176,6 +183,8 @@ def apus_cluster(folder: Path, is_relayed: bool = False) -> Iterator[Deployment]
 
     def member(port: int) -> Member:
         options = ["--http-port", free_port(), "--gateway-port", gateways[port]]
+        options += ["--single-shard-databases", "8-15", "--replica-write-quorum", min(1, copy_count - 1)]
+        options += ["--cluster-autopilot-nodes", len(ports), "--cluster-autopilot-replicas", copy_count - 1]
         if is_relayed:
             options += ["--cluster-announce-port", announced[port]]
             options += ["--cluster-announce-bus-port", announced[port] + BUS_PORT_OFFSET]
@@ -186,13 +195,13 @@ def apus_cluster(folder: Path, is_relayed: bool = False) -> Iterator[Deployment]
         shards = wait_for(lambda: formed_shards(members), TIMEOUT_SECONDS, 0.2, "the cluster has formed")
         for primary, *replicas in shards:
             followed = {int(replica.section("replication")["master_port"]) for replica in replicas}
-            assert followed == {announced[primary.port]}, "a replica does not use the announced port"
-        entry = gateways[shards[0][1].port]
+            assert followed <= {announced[primary.port]}, "a replica does not use the announced port"
+        entry = gateways[shards[0][-1].port]
         yield Deployment(files.login(entry, "app"), files.login(entry, "admin"), shards, relays, has_archive=True)
 
 
 @contextlib.contextmanager
-def replicated_redis(folder: Path, is_relayed: bool = False) -> Iterator[Deployment]:
+def replicated_redis(folder: Path, is_relayed: bool = False, copy_count: int = COPY_COUNT) -> Iterator[Deployment]:
     """Programs enter at the primary."""
     port = free_port()
     announced = free_port() if is_relayed else port
@@ -205,7 +214,7 @@ def replicated_redis(folder: Path, is_relayed: bool = False) -> Iterator[Deploym
         following = ("--replicaof", "127.0.0.1", announced)
         replicas = [
             ending.enter_context(Member("redis8", files, configuration, free_port(), *following))
-            for _ in range(COPY_COUNT - 1)
+            for _ in range(copy_count - 1)
         ]
         wait_for(lambda: primary.online_replica_count() == len(replicas), TIMEOUT_SECONDS, what="the replicas follow")
         shards = [[primary, *replicas]]

@@ -26,7 +26,7 @@ TIMEOUT_SECONDS = 120
 Library = Callable[[str, str, int], tuple[float, float]]
 
 
-def dramatiq_round(url: str, tag: str, job_count: int) -> tuple[float, float]:
+def dramatiq_round(url: str, tag: str, job_count: int, concurrency: int = CONCURRENCY) -> tuple[float, float]:
     broker: Any = RedisBroker(url=url, namespace=f"{tag}dramatiq")  # type: ignore[no-untyped-call]
     runs: list[int] = []
 
@@ -39,7 +39,7 @@ def dramatiq_round(url: str, tag: str, job_count: int) -> tuple[float, float]:
         note.send(number)
     middle = time.perf_counter()
     # With the default timeout, a worker takes two seconds to stop.
-    worker = dramatiq.Worker(broker, worker_threads=CONCURRENCY, worker_timeout=100)
+    worker = dramatiq.Worker(broker, worker_threads=concurrency, worker_timeout=100)
     worker.start()
     try:
         wait_for(lambda: len(runs) >= job_count, TIMEOUT_SECONDS, 0.005, "all jobs have run")
@@ -51,11 +51,11 @@ def dramatiq_round(url: str, tag: str, job_count: int) -> tuple[float, float]:
     return middle - start, end - middle
 
 
-def bullmq_round(url: str, tag: str, job_count: int) -> tuple[float, float]:
-    return asyncio.run(run_bullmq(url, tag, job_count))
+def bullmq_round(url: str, tag: str, job_count: int, concurrency: int = CONCURRENCY) -> tuple[float, float]:
+    return asyncio.run(run_bullmq(url, tag, job_count, concurrency))
 
 
-async def run_bullmq(url: str, tag: str, job_count: int) -> tuple[float, float]:
+async def run_bullmq(url: str, tag: str, job_count: int, concurrency: int) -> tuple[float, float]:
     options = {"connection": url, "prefix": f"{tag}bull"}
     queue = bullmq.Queue("jobs", options)
     runs: list[int] = []
@@ -67,7 +67,7 @@ async def run_bullmq(url: str, tag: str, job_count: int) -> tuple[float, float]:
     for number in range(job_count):
         await queue.add("job", {"number": number})
     middle = time.perf_counter()
-    worker = bullmq.Worker("jobs", note, options | {"concurrency": CONCURRENCY})
+    worker = bullmq.Worker("jobs", note, options | {"concurrency": concurrency})
     try:
         async with asyncio.timeout(TIMEOUT_SECONDS):
             while len(runs) < job_count or await queue.getCompletedCount() < job_count:
@@ -82,7 +82,7 @@ async def run_bullmq(url: str, tag: str, job_count: int) -> tuple[float, float]:
     return middle - start, end - middle
 
 
-def rq_round(url: str, tag: str, job_count: int) -> tuple[float, float]:
+def rq_round(url: str, tag: str, job_count: int, concurrency: int = RQ_WORKER_COUNT) -> tuple[float, float]:
     """The tag covers only the keys of the queue. Those of jobs and workers have fixed prefixes."""
     queue = rq.Queue(f"{tag}default", connection=Redis.from_url(url))
 
@@ -93,7 +93,7 @@ def rq_round(url: str, tag: str, job_count: int) -> tuple[float, float]:
     for number in range(job_count):
         queue.enqueue("operator.neg", number)
     middle = time.perf_counter()
-    workers = [multiprocessing.get_context("fork").Process(target=work) for _ in range(RQ_WORKER_COUNT)]
+    workers = [multiprocessing.get_context("fork").Process(target=work) for _ in range(concurrency)]
     for worker in workers:
         worker.start()
     try:

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any
 
 from comparison import Report
-from deployments import apus_cluster, replicated_redis
-from job_queues import bullmq_round, rq_round
+from deployments import QUEUE_DATABASE, apus_cluster, replicated_redis
+from job_queues import bullmq_round, dramatiq_round, rq_round
 from production_loads import MOST_CLIENTS, BulkLoad, Commands, Cost, Jobs, Load, Target
 from production_requests import Requests, filling
 
@@ -63,6 +63,14 @@ ROUND_TRIP_REQUESTS = {
     "the same as statements": Commands(Requests.statements_of_twenty),
 }
 ROUND_TRIP_JOBS = {"rq, per job": Jobs(rq_round, 10), "BullMQ, per job": Jobs(bullmq_round, 16)}
+#: These run in a single-shard database, with so many workers that none of the round trips should limit them.
+QUEUES = {
+    "rq": Jobs(partial(rq_round, concurrency=8), 600),
+    "BullMQ": Jobs(partial(bullmq_round, concurrency=32), 1000),
+    "Dramatiq": Jobs(partial(dramatiq_round, concurrency=32), 1000),
+}
+QUEUE_ROUND_TRIP_SECONDS = 0.001
+QUEUE_TITLE = "A single-shard database"
 
 
 @dataclass(frozen=True)
@@ -81,10 +89,10 @@ QUICK = Effort(round_count=1, scale=0.25, round_trip_seconds=0.01, timing_second
 
 
 @contextlib.contextmanager
-def started_targets(folder: Path, is_relayed: bool) -> Iterator[list[Target]]:
+def started_targets(folder: Path, is_relayed: bool, database: int = 0) -> Iterator[list[Target]]:
     """Returns the targets of `TARGET_NAMES`, filled with keys."""
     with apus_cluster(folder, is_relayed) as cluster, replicated_redis(folder, is_relayed) as servers:
-        apus, redis = Target(cluster), Target(servers)
+        apus, redis = Target(cluster.in_database(database)), Target(servers.in_database(database))
         for target in apus, redis:
             target.send(list(filling()))
             target.deployment.settle()
@@ -158,7 +166,7 @@ def seconds_per_job(jobs: Jobs, target: Target) -> float:
     return cost.seconds / cost.operation_count
 
 
-def report_round_trips(targets: Sequence[Target], effort: Effort) -> None:
+def report_round_trips(targets: Sequence[Target], effort: Effort, subject: str = "Production") -> None:
     def row(name: str, load: Load, trial: Callable[[Target], float]) -> list[str]:
         counts = [waiting_seconds(target, trial, effort) / unit for target in targets_of(load, targets)]
         return [name, *padded([f"{count:,.{0 if count >= 20 else 1}f}" for count in counts], TARGET_NAMES)]
@@ -172,13 +180,44 @@ def report_round_trips(targets: Sequence[Target], effort: Effort) -> None:
     # A SET with WAIT takes exactly one round trip. Its time includes what the timers of the relays add to the delay.
     unit = waiting_seconds(targets[-1], ROUND_TRIP_REQUESTS["SET"].time_one_request, effort)
     assert unit > effort.round_trip_seconds / 2, "the replicas of Redis do not pass the relay"
-    title = f"Production: round trips between the servers, of {1000 * unit:.0f} ms each"
+    title = f"{subject}: round trips between the servers, of {1000 * unit:.0f} ms each"
     Report().table(title, ["round trips", *TARGET_NAMES], rows())
 
 
-def production(folder: Path, _servers: Any, quick: bool) -> None:
+def report_job_rates(targets: Sequence[Target], effort: Effort) -> None:
+    def row(name: str, jobs: Jobs) -> list[str]:
+        rounds = [[jobs.rate(target, effort.scale) for target in targets] for _ in range(effort.round_count)]
+        return [name, *compared(rounds)]
+
+    for target in targets:
+        target.deployment.relays.set_round_trip(QUEUE_ROUND_TRIP_SECONDS)
+    title = f"{QUEUE_TITLE}: jobs with a round trip of {1000 * QUEUE_ROUND_TRIP_SECONDS:.0f} ms between the servers"
+    Report().table(title, ["jobs per second", *TARGET_NAMES, *RATIO_NAMES], (row(*each) for each in QUEUES.items()))
+
+
+def report_job_cpu(targets: Sequence[Target], effort: Effort) -> None:
+    def row(name: str, jobs: Jobs) -> list[str]:
+        rounds = [[jobs.run(target, effort.scale) for target in targets] for _ in range(effort.round_count)]
+        cells = compared([[1e6 * cost.cpu_seconds / cost.operation_count for cost in each] for each in rounds])
+        return [name, *filter(None, cells)]
+
+    columns = ["µs per job", *TARGET_NAMES[:2], RATIO_NAMES[0]]
+    Report().table(f"{QUEUE_TITLE}: CPU without replicas", columns, (row(*each) for each in QUEUES.items()))
+
+
+def single_shard(folder: Path, _servers: Any, quick: bool) -> None:
+    effort = QUICK if quick else FULL
+    with started_targets(folder, is_relayed=True, database=QUEUE_DATABASE) as targets:
+        report_round_trips(targets, effort, QUEUE_TITLE)
+        report_job_rates(targets, effort)
+    with apus_cluster(folder, copy_count=1) as cluster, replicated_redis(folder, copy_count=1) as server:
+        report_job_cpu([Target(each.in_database(QUEUE_DATABASE)) for each in (cluster, server)], effort)
+
+
+def production(folder: Path, servers: Any, quick: bool) -> None:
     effort = QUICK if quick else FULL
     with started_targets(folder, is_relayed=False) as targets:
         report_cpu(targets, effort)
     with started_targets(folder, is_relayed=True) as targets:
         report_round_trips(targets, effort)
+    single_shard(folder, servers, quick)

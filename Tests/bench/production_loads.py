@@ -14,6 +14,7 @@ from deployments import TIMEOUT_SECONDS, Deployment
 from exchanges import WAIT, Conversation, Exchange, converse, pipeline
 from job_queues import Library
 from production_requests import Requests
+from waiting_clients import waiting_for_replica
 from wire import command
 
 MOST_CLIENTS = 50
@@ -141,3 +142,10 @@ class Jobs:
         with target.meter(round(scale * self.job_count)) as cost:
             cost.seconds = sum(self.library(target.deployment.app.url, "", cost.operation_count))
         return cost
+
+    def rate(self, target: Target, scale: float = 1) -> float:
+        """Returns the jobs that the workers run per second."""
+        target.deployment.flush()
+        count = round(scale * self.job_count)
+        with waiting_for_replica() if target.waits else contextlib.nullcontext():
+            return count / self.library(target.deployment.app.url, "", count)[1]

@@ -3,10 +3,21 @@
 import asyncio
 import contextlib
 import multiprocessing
+import select
+import selectors
 import socket
 from collections.abc import Mapping
 from functools import partial
 from typing import Self
+
+
+class ExactSelector(selectors.EpollSelector):
+    """epoll rounds a timeout up to milliseconds, which would double a round trip of 1 ms."""
+
+    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        if timeout != 0:
+            select.select([self], [], [], timeout)
+        return super().select(0)
 
 
 class Relays:
@@ -27,7 +38,7 @@ class Relays:
                 for port, target in self._targets.items()
             }
             context = multiprocessing.get_context("fork")
-            self._process = context.Process(target=lambda: asyncio.run(self._serve(listeners)), daemon=True)
+            self._process = context.Process(target=self._run, args=[listeners], daemon=True)
             self._process.start()
         return self
 
@@ -38,6 +49,9 @@ class Relays:
     def set_round_trip(self, seconds: float) -> None:
         """Changes the delay, also for open connections."""
         self._round_trip_seconds.value = seconds
+
+    def _run(self, listeners: Mapping[socket.socket, int]) -> None:
+        asyncio.SelectorEventLoop(ExactSelector()).run_until_complete(self._serve(listeners))
 
     async def _serve(self, listeners: Mapping[socket.socket, int]) -> None:
         servers = [

@@ -12,7 +12,7 @@ from wire import Wire, command
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "bench"))
 
 import production
-from deployments import replicated_redis
+from deployments import QUEUE_DATABASE, replicated_redis
 from exchanges import OK, Exchange
 from production_loads import Target
 from production_requests import filling
@@ -73,3 +73,19 @@ def test_each_load_gets_its_expected_replies_from_redis(tmp_path):
         costs = [load.run(redis, scale=0.01) for load in production.CPU_LOADS.values()]
 
     assert all(cost.operation_count and cost.seconds and cost.cpu_seconds for cost in costs)
+
+
+@pytest.mark.not_in_sample
+def test_each_queue_uses_its_database_and_waits_for_a_replica_only_on_request(tmp_path):
+    with replicated_redis(tmp_path, copy_count=2) as servers:
+        primary = servers.shards[0][0]
+        for jobs in production.QUEUES.values():
+            for waits in True, False:
+                primary.call("CONFIG", "RESETSTAT")
+
+                assert jobs.rate(Target(servers.in_database(QUEUE_DATABASE), waits), scale=10 / jobs.job_count) > 0
+
+                calls = primary.section("commandstats").get("cmdstat_wait", "calls=0").split(",")[0]
+                count = int(calls.removeprefix("calls="))
+                assert count >= 20 if waits else count == 0
+                assert list(primary.section("keyspace")) == [f"db{QUEUE_DATABASE}"]
