@@ -116,3 +116,4 @@ def test_the_runs_of_ci_together_have_each_feature(monkeypatch):
     jobs = runpy.run_path(str(checks / "parts.py"))["SWARMS"]
     runs = [each for job in jobs for each in draws(parse_arguments(job.command[job.command.index("--swarm") :]))]
     assert {feature for each in runs for feature in each.features} == set(Feature)
+    assert any(during.operation is Fault.PLACE and during.disruption for each in runs for during in each.rounds)

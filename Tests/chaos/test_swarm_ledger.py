@@ -64,3 +64,11 @@ def test_a_past_moment_has_the_writes_before_it(moment, in_a, in_b, problem):
 )
 def test_evictions_excuse_only_the_loss_of_earlier_writes(until, in_a, in_b, problem):
     expect(violations(Outcome.ACKNOWLEDGED, in_a, in_b, evictions_until=until), problem)
+
+
+def test_an_eviction_excuses_no_loss_in_a_protected_database():
+    ledger = Ledger()
+    for database in 0, 8:
+        ledger.add(Write(b"job", (Key(database, b"queue"),), Outcome.ACKNOWLEDGED, 1, 2))
+    ledger.allow_evictions(until=3)
+    assert list(ledger.violations({})) == ["the acknowledged write job is missing: {queue (database 8): 0}"]

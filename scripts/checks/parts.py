@@ -64,7 +64,7 @@ SWARMS = [
     step(f"swarm-{seed}", f"chaos --swarm --seed {seed} --faults {rounds}", "^chaos ", CHAOS_CLUSTER)
     for seed, rounds in (
         (23, "move-slots+kill failover+partition script-burst+hang"),
-        (63, "replace-node+resync save+stop"),
+        (63, "replace-node+resync save+stop place+kill"),
     )
 ]
 # If a pipeline sends all its writes at once, the swarm must find a wrong order. It ends as soon as it has.

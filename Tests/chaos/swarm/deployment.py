@@ -11,6 +11,8 @@ from wire import Wire
 
 NODE_COUNT = 9
 HIDDEN_FLUSHDB = "FLUSHDB-HIDDEN"
+#: With the feature `placement`, each of these is on one shard, and protected from eviction.
+QUEUE_DATABASES = "8-15"
 
 Directives = dict[str, object]
 
@@ -88,6 +90,8 @@ class Deployment:
             # No run lasts until the autopilot would balance, so the cluster must not wait for that.
             "cluster-autopilot-balance-after": 0,
         }
+        queues = QUEUE_DATABASES if Feature.PLACEMENT in draw else ""
+        directives |= {"single-shard-databases": queues, "noeviction-databases": queues}
         if Feature.ARCHIVE in draw:
             interval = f"{sizes.upload_milliseconds}ms"
             directives |= {"archive-interval": interval, "archive-spool-size": sizes.spool_bytes}

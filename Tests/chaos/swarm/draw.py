@@ -28,6 +28,7 @@ class Feature(StrEnum):
     APPEND_ONLY = "append-only"
     WORKERS = "workers"
     RENAMING = "renaming"
+    PLACEMENT = "placement"
 
 
 class Fault(StrEnum):
@@ -47,6 +48,7 @@ class Fault(StrEnum):
     ROLLBACK = "rollback"
     SCRIPT_BURST = "script-burst"
     LONG_SCRIPTS = "long-scripts"
+    PLACE = "place"
     # Disruptions
     KILL = "kill"
     RESTART = "restart"
@@ -69,6 +71,7 @@ WITHOUT_DISRUPTION = WITHOUT_CLIENTS | {Fault.MOVE_KEYS}
 #: A run has these faults only if an option names them.
 ON_REQUEST = frozenset({Fault.SCRIPT_BURST, Fault.LONG_SCRIPTS, Fault.HANG})
 NEEDS = {
+    Fault.PLACE: Feature.PLACEMENT,
     Fault.FLUSH: Feature.DATABASES,
     Fault.REINDEX: Feature.SEARCH,
     Fault.STORE_OUTAGE: Feature.ARCHIVE,

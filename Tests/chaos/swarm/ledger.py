@@ -12,6 +12,8 @@ from typing import NamedTuple
 
 #: The times of the archive are exact to 100 ms (docs/archive.md).
 MARGIN_SECONDS = 0.1
+#: The protected single-shard databases that get tokens, with their slots. Each of three shards begins with one.
+QUEUE_SLOTS = {8: 1032, 14: 7182, 11: 13323}
 
 
 class Key(NamedTuple):
@@ -50,7 +52,7 @@ class Ledger:
         return sum(write.outcome is outcome and write.sent >= since for write in self._writes)
 
     def allow_evictions(self, until: float) -> None:
-        """Lets each key lack the writes that were sent before this time."""
+        """Lets each unprotected key lack the writes that were sent before this time."""
         self._evictable_until = until
 
     def violations(self, tokens: Mapping[Key, Sequence[bytes]], moment: float = math.inf) -> Iterator[str]:
@@ -70,7 +72,8 @@ class Ledger:
             return "is applied"
         if any(counts) and write.sent > moment + MARGIN_SECONDS:
             return "is there before it was sent"
-        if all(counts) or write.sent < self._evictable_until:
+        is_protected = all(key.database in QUEUE_SLOTS for key in write.keys)
+        if all(counts) or (write.sent < self._evictable_until and not is_protected):
             return None
         if any(counts):
             return "is torn"

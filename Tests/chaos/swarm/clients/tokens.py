@@ -8,7 +8,7 @@ from typing import Any
 from swarm.clients.client import Client
 from swarm.clients.forms import Form
 from swarm.draw import Draw, Feature
-from swarm.ledger import Key, Ledger, Outcome, Write
+from swarm.ledger import QUEUE_SLOTS, Key, Ledger, Outcome, Write
 from swarm.site import Site, Words, ask
 from wire import Error, Wire
 
@@ -19,8 +19,8 @@ KEYS_PER_TYPE = 12
 REFUSALS = ("OOM", "EXECABORT", "NOREPLICAS", "LOADING", "CLUSTERDOWN The command has not run")
 
 
-def databases_of(draw: Draw) -> range:
-    return range(3 if Feature.DATABASES in draw else 1)
+def databases_of(draw: Draw) -> list[int]:
+    return [*range(3 if Feature.DATABASES in draw else 1), *(QUEUE_SLOTS if Feature.PLACEMENT in draw else ())]
 
 
 def keys_in(database: int) -> list[Key]:

@@ -13,7 +13,7 @@ from swarm.clients import ballast, documents
 from swarm.clients.random_commands import SCRATCH_DATABASE
 from swarm.deployment import HIDDEN_FLUSHDB
 from swarm.draw import BASE_BYTES, KB, MB, Fault, Feature
-from swarm.faults import scripts, topology
+from swarm.faults import placement, scripts, topology
 from swarm.faults.scene import Scene
 from swarm.findings import Check, Finding
 from swarm.site import Words, retry
@@ -151,4 +151,5 @@ OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.ROLLBACK: rollback,
     Fault.SCRIPT_BURST: scripts.burst,
     Fault.LONG_SCRIPTS: scripts.long_scripts,
+    Fault.PLACE: placement.place,
 }

@@ -13,8 +13,9 @@ from fleet import FleetLayout
 from servers import Server, Unsettled, Violation
 from settings import PORT, SHARD_COUNT
 from swarm.clients.tokens import keys_in
-from swarm.draw import Fault, Round
+from swarm.draw import Fault, Feature, Round
 from swarm.faults.scene import Scene
+from swarm.ledger import QUEUE_SLOTS
 from swarm.site import PATIENCE_SECONDS, Site, ask, retry, talking_to
 from workload import slot_of
 
@@ -61,7 +62,7 @@ def failover(scene: Scene) -> None:
 def move_slots(scene: Scene) -> None:
     """Moves some hundreds of slots atomically."""
     source, target = scene.shard.primary, scene.other_shard().primary
-    slot = scene.chance.choice(_busy_slots(scene))
+    slot = scene.chance.choice(_queue_slots(scene) or _busy_slots(scene))
     first, last = next((first, last) for first, last, _ in scene.layout.ranges if first <= slot <= last)
     bounds = max(first, slot - 150), min(last, slot + 150)
     with _attempt(scene, f"move the slots {bounds} from {source} to {target}"):
@@ -73,7 +74,7 @@ def move_keys(scene: Scene) -> None:
     source, target = scene.shard.primary, scene.other_shard().primary
     slots = _busy_slots(scene)
     try:
-        for slot in scene.chance.sample(slots, min(4, len(slots))):
+        for slot in _queue_slots(scene) + scene.chance.sample(slots, min(4, len(slots))):
             scene.note(f"move the slot {slot} key by key from {source} to {target}")
             _move_slot(scene.site, slot, source, target)
     except Unsettled as reason:
@@ -112,6 +113,12 @@ def _drain(site: Site, nodes: Sequence[Server]) -> None:
     site.note(f"drain {list(nodes)}")
     for node in nodes:
         retry(partial(site.fleet.drain, [node]))
+
+
+def _queue_slots(scene: Scene) -> list[int]:
+    """Returns the slots of the shard's single-shard databases that have keys of the ledger."""
+    slots = QUEUE_SLOTS.values() if Feature.PLACEMENT in scene.site.draw else ()
+    return [slot for slot in slots if scene.layout.owner(slot) is scene.shard.primary]
 
 
 def _busy_slots(scene: Scene) -> list[int]:
