@@ -28,6 +28,7 @@ struct Init: ParsableCommand {
     var nodes: Int?
     @Option(help: "The port for cluster clients. The console is 1000 higher, and the gateway 2000.") var port = 7000
     @Option(help: .init("The memory of each node.", valueName: "size")) var maxmemory = "1gb"
+    @Flag(help: "At --maxmemory, evict keys of the databases 0 to 7. Those of 8 to 15 always stay.") var cache = false
     @Option(help: .init("The continuous backup: file:///folder or s3://bucket/prefix.", valueName: "url"))
     var archiveUrl: String?
 
@@ -100,7 +101,12 @@ struct Init: ParsableCommand {
             replica-write-quorum \(replicas >= 2 ? 1 : 0)
             appendonly yes
             \(try line("maxmemory", [maxmemory]))
+            \(cache ? "" : "# ")maxmemory-policy allkeys-lru
             \(try archiveUrl.map { try line("archive-url", [$0]) } ?? "# archive-url s3://bucket/prefix")
+
+            # The gateway has 16 databases. Each of these is for job queues: it is whole on one shard, and never evicted.
+            single-shard-databases 8-15
+            noeviction-databases 8-15
 
             user default off
             user admin on >\(adminPassword) ~* &* +@all
@@ -123,6 +129,9 @@ struct Init: ParsableCommand {
         } catch {
             guard case .refused(_, let reason) = error else { throw error }
             throw ValidationError("The value of \(name) is invalid: \(reason)")
+        }
+        if name == "maxmemory", cache, trial.maxMemory == 0 {
+            throw ValidationError("--cache needs a --maxmemory above 0, because keys are evicted only at that limit.")
         }
         let words = values.map { value in
             let text = quoted(Array(value.utf8)).text

@@ -38,6 +38,22 @@ def test_a_server_reads_the_files_in_a_folder_with_an_unusual_name(start, tmp_pa
         assert wire.call("CONFIG", "GET", "maxmemory")[1] == b"67108864"
 
 
+@pytest.mark.parametrize(("options", "policy"), [([], b"noeviction"), (["--cache"], b"allkeys-lru")])
+def test_queues_get_protected_databases_on_one_shard(start, tmp_path, options, policy):
+    folder, node = tmp_path / "shop", start("apus", start=False, cluster=True)
+    init(folder, "--port", node.port, *options)
+    node.options = [str(folder / "apus.conf"), *node.options, "--http-port", "0", "--gateway-port", "0"]
+    names = ["single-shard-databases", "noeviction-databases", "maxmemory-policy"]
+
+    with node.start().wire() as wire:
+        wire.call("AUTH", "admin", (folder / "admin-password").read_text().strip())
+        assert [wire.call("CONFIG", "GET", name)[1] for name in names] == [b"8-15", b"8-15", policy]
+
+
+def test_a_cache_needs_a_memory_limit(tmp_path):
+    assert "--cache needs" in init(tmp_path, "--cache", "--maxmemory", 0).stderr and not contents(tmp_path)
+
+
 @pytest.mark.parametrize(
     "option", ["--nodes=5", "--replicas=-1", "--port=60000", "--maxmemory=much", "--archive-url=x", "--seeds=a:b"]
 )
