@@ -126,8 +126,17 @@ extension ClusterStatus {
                 "Archive: the newest time that can be restored is \(Figures.duration(seconds: $0)) old"
             } ?? "Archive: the newest time that can be restored is not known"
         }
-        return [summary + unknown, restorable, ""].compactMap(\.self) + table
-            + (findings.isEmpty ? [] : [""] + errors + [hint])
+        let head: [String] = [summary + unknown, restorable, ""].compactMap(\.self)
+        return head + table + databaseLines + (findings.isEmpty ? [] : [""] + errors + [hint])
+    }
+
+    /// None if the summary says all about the only database.
+    private var databaseLines: [String] {
+        guard databases.contains(where: { $0.number != 0 || $0.isProtected }) else { return [] }
+        let rows: [[String]] = databases.map {
+            ["\($0.number)", "\($0.keys)", $0.slot == nil ? "all" : $0.shard ?? "none", $0.isProtected ? "yes" : "no"]
+        }
+        return [""] + Figures.table([["DATABASE", "KEYS", "SHARD", "PROTECTED"]] + rows, numbers: 1...1)
     }
 }
 

@@ -52,8 +52,11 @@ extension NodeReading {
     /// The lines that the node adds to CLUSTER INFO.
     package var clusterInfoText: String {
         let (kinds, port) = (findings.map(\.rawValue), configuration.http.port)
+        let single = DatabaseRanges(core.conditions.current.slotMap?.placement.databases ?? [])
+        let databases = [("single_shard", single), ("noeviction", configuration.protectedDatabases)]
+        let lines = databases.filter { !$0.1.isEmpty }.map { "cluster_\($0)_databases:\($1)\r\n" }
         return "cluster_findings:\(kinds.isEmpty ? "none" : kinds.joined(separator: ","))\r\n"
-            + (port == 0 ? "" : "cluster_console_port:\(port)\r\n")
+            + (port == 0 ? "" : "cluster_console_port:\(port)\r\n") + lines.joined()
     }
 
     /// Whether the certificate of any client can bypass the passwords, on a link that names another user.

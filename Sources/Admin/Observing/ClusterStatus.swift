@@ -53,6 +53,7 @@ package struct ClusterStatus: Sendable, Encodable {
     package let coveredSlots: Int
     package let keys: Int
     package let shards: [Shard]
+    package let databases: [DatabaseStatus]
     package let findings: [Finding]
     package let autopilot: AutopilotReport?
     /// Nil if no primary has an archive.
@@ -67,6 +68,7 @@ package struct ClusterStatus: Sendable, Encodable {
             survey.witnesses.allSatisfy { $0.clusterInfo["cluster_state"] == "ok" } && survey.owners.allSatisfy(\.isUp)
         state = isServing && refusing.isEmpty && coveredSlots == slotCount ? "ok" : "fail"
         keys = survey.keyCount
+        databases = DatabaseStatus.all(in: survey)
         findings = examination.findings
         autopilot = examination.autopilot
         coldValues = ColdValues(survey.owners)

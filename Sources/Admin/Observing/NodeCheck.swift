@@ -1,12 +1,15 @@
 // Finds the reasons for which one node refuses or delays commands.
 
 internal import ApusCluster
+internal import ApusConfiguration
 internal import ApusLink
 internal import ApusProtocol
 
 struct NodeCheck {
     let node: Survey.Node
     private let kinds: [FindingKind]
+    /// The pairs of database and key from CLUSTER CONTENTION.
+    private var contended: [Reply] = []
 
     init(_ node: Survey.Node, _ cluster: RemoteCluster) {
         self.node = node
@@ -14,6 +17,8 @@ struct NodeCheck {
             if !node.isUp { node.refusal.map { [$0] } ?? [] } else if let list = node.clusterInfo.values[Self.field] {
                 list.split(separator: ",").compactMap { FindingKind(rawValue: String($0)) }
             } else { Self.inferredKinds(of: node, cluster) }
+        guard kinds.contains(.contendedKeys) else { return }
+        contended = (try? cluster.connection(to: node).call("CLUSTER", "CONTENTION"))?.elements ?? []
     }
 
     var findings: [Finding] {
@@ -28,6 +33,20 @@ struct NodeCheck {
     }
 
     private static let field = "cluster_findings"
+
+    private var contendedText: String {
+        guard !contended.isEmpty else {
+            return "the keys that \(node.address.clientCall("CLUSTER", "CONTENTION")) lists"
+        }
+        // A backtick would make a part of the name look like a command.
+        func name(_ pair: Reply) -> String {
+            quoted(pair[1].bytes ?? []).text.map { $0 == "`" ? #"\x60"# : String($0) }.joined()
+        }
+        return Dictionary(grouping: contended) { $0[0].integer ?? 0 }.sorted { $0.key < $1.key }
+            .map { "\($0.value.map(name).sorted().joined(separator: ", ")) in database \($0.key)" }.joined(
+                separator: ", and "
+            )
+    }
 
     /// Returns nil for the kinds that `LayoutCheck` finds.
     private func explanation(of kind: FindingKind) -> (text: String, remedy: String)? {
@@ -105,6 +124,13 @@ struct NodeCheck {
                 "has other single-shard-databases in its configuration than the cluster, whose rule it follows.",
                 "\(address.clientCall("CONFIG", "GET", "single-shard-databases")) shows that rule. Write it into the "
                     + "file, or change the cluster with CONFIG SET."
+            )
+        case .contendedKeys:
+            (
+                "delays transactions across shards, which often wait for \(contendedText).",
+                "Give their program an empty database of `single-shard-databases`, or give its keys one hash tag. "
+                    + "`apus cluster import --database \(contended.first?[0].integer.map { "\($0)" } ?? "FROM"):TO` "
+                    + "copies a database within the cluster."
             )
         case .forgottenNode:
             (

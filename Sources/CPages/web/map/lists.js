@@ -121,6 +121,17 @@ export function timeline(journal, showsHandshakes) {
   });
 }
 
+/** @param {import("../base/model.js").Database[]} databases */
+export function databaseTable(databases) {
+  const rows = databases.map(({ number, keys, slot, shard, isProtected }) => [
+    String(number),
+    slot === undefined ? "all" : (shard ?? "none"),
+    isProtected ? "yes" : "no",
+    count(keys),
+  ]);
+  return table(["Database", "Shard", "Protected from eviction", "#Keys"], rows);
+}
+
 /**
  * @param {Cluster} cluster
  * @param {string} filter

@@ -5,7 +5,7 @@ import { call, Silence } from "../base/api.js";
 import { html, update } from "../base/dom.js";
 import { bytes } from "../base/format.js";
 import { button, card, problem, segments } from "../base/widgets.js";
-import { autopilotLine, findings, nodeTable, tiles, timeline, unknownTiles } from "./lists.js";
+import { autopilotLine, databaseTable, findings, nodeTable, tiles, timeline, unknownTiles } from "./lists.js";
 import { Picture } from "./picture.js";
 
 /**
@@ -28,6 +28,8 @@ export function mapPage(watch, signal) {
   const findingList = html("ul", { class: "feed findings", tabindex: 0 });
   const eventList = html("ul", { class: "feed timeline", role: "log", tabindex: 0 });
   const findingCard = card("Needs attention", null, findingList);
+  const databaseList = html("div", { class: "databases" });
+  const databaseCard = card("Databases", null, databaseList);
   const filter = html("input", {
     type: "search",
     placeholder: "Filter",
@@ -75,6 +77,9 @@ export function mapPage(watch, signal) {
     update(findingList, findings(cluster));
     update(eventList, timeline(journal, handshakes.checked));
     update(nodes, nodeTable(cluster, filter.value.trim().toLowerCase()));
+    const { databases = [] } = cluster;
+    databaseCard.hidden = databases.every(({ number, isProtected }) => number === 0 && !isProtected);
+    update(databaseList, !databaseCard.hidden && databaseTable(databases));
   }
 
   const tools = [
@@ -100,6 +105,7 @@ export function mapPage(watch, signal) {
       html("aside", {}, findingCard, eventCard),
     ),
     card("Nodes", filter, nodes),
+    databaseCard,
   );
   watch.observe(signal, () => render(watch.news));
   return [page];
