@@ -32,22 +32,34 @@ struct Backup: ClusterCommand {
 }
 
 struct CopyingOptions: ParsableArguments {
-    @Flag(help: "Delete all keys of the cluster first.") var flush = false
+    @Option(
+        help: .init("Copy only this database, into that one of the cluster. It may be repeated.", valueName: "from:to")
+    )
+    var database: [String] = []
+    @Flag(help: "First delete all keys of the cluster, or of the targets of --database.") var flush = false
     @Flag(help: "Do not compare the keys at the end, which reads all data again.") var noVerify = false
-    @Flag(help: "Let a cache evict keys to make room. The keys are not compared then.") var allowEvictions = false
+    @Flag(help: "Let a cache evict keys to make room. Then only a protected --database is compared.")
+    var allowEvictions = false
     @Flag(help: "Leave out the keys and indexes of modules that Apus cannot load. The plan names them.")
     var skipModuleData = false
     @Flag(help: "Also replace the function libraries that were loaded or deleted through the gateway.")
     var replaceFunctions = false
 
     var options: CopyOptions {
-        CopyOptions(
-            flushes: flush,
-            verifies: !noVerify,
-            allowsEvictions: allowEvictions,
-            skipsModuleData: skipModuleData,
-            replacesFunctions: replaceFunctions
-        )
+        get throws {
+            CopyOptions(
+                flushes: flush,
+                verifies: !noVerify,
+                allowsEvictions: allowEvictions,
+                skipsModuleData: skipModuleData,
+                replacesFunctions: replaceFunctions,
+                databases: try DatabaseMap(parsing: database)
+            )
+        }
+    }
+
+    func validate() throws {
+        do { _ = try options } catch { throw ValidationError("\(error)") }
     }
 }
 

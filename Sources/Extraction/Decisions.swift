@@ -53,6 +53,7 @@ extension Archive {
             while let item = try reader.next() {
                 switch item {
                 case .fact(let field, let value) where field.text == Record.name:
+                    guard value.withBytes({ PlacementRule(record: $0) }) == nil else { continue }
                     if let record = try value.withBytes({ try Record($0, in: name) }) { records.append(record) }
                 case .database, .end: return records
                 default: continue

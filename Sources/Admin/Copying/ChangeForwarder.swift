@@ -7,6 +7,7 @@
 // reading are in the copy and are skipped, changes after the second are passed on, and a change between the two makes
 // the key stale again.
 
+internal import ApusCluster
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
@@ -22,10 +23,12 @@ struct ChangeForwarder {
     var changedKeys: [Key] = []
 
     private let source: RemoteCluster
-    private let isWhole: Bool
+    private let shard: ImportSource.Shard
+    /// Whether the cluster may have evicted a key, so that no command can build on its value.
     private let mayBeEvicted: Bool
     private let writer: KeyWriter
     private var keyFinder: KeyFinder
+    /// The selected database of the source.
     private var database = 0
     private var stale: Set<Key> = []
     /// The two readings of the offset for each copy that the stream has not passed yet.
@@ -37,24 +40,19 @@ struct ChangeForwarder {
     /// A key that is changed all the time is not copied more often.
     private static let copyingIntervalMilliseconds: Int64 = 100
 
-    /// - Parameters:
-    ///   - isWhole: whether the source has all slots.
-    ///   - mayBeEvicted: whether the cluster may have evicted a key, so that no command can build on its value.
-    init(
-        from source: RemoteCluster,
-        isWhole: Bool,
-        to writer: KeyWriter,
-        mayBeEvicted: Bool,
-        offset: Int,
-        extra: Set<Key>
-    ) {
+    init(from shard: ImportSource.Shard, to writer: KeyWriter, mayBeEvicted: Bool, offset: Int, extra: Set<Key>) {
         self.mayBeEvicted = mayBeEvicted
-        (self.source, self.isWhole, self.writer, self.offset, self.extra) = (source, isWhole, writer, offset, extra)
+        (self.shard, self.writer, self.offset, self.extra) = (shard, writer, offset, extra)
+        source = RemoteCluster(entry: shard.address, shard.access)
         keyFinder = KeyFinder(source)
     }
 
     var isExact: Bool { stale.isEmpty && writer.doubtfulKeys.isEmpty }
     var extraKeyCount: Int { extra.count }
+
+    private var databases: DatabaseMap { shard.options.databases }
+    /// Whether all keys of the target databases come from this stream.
+    private var mayFlush: Bool { shard.slots.count == slotCount && extra.isEmpty }
 
     /// Has keys copied again that differ from their source.
     mutating func distrust(_ keys: [Key]) { stale.formUnion(keys) }
@@ -67,6 +65,7 @@ struct ChangeForwarder {
         case "SELECT":
             database = request.number(at: 1) ?? 0
             return
+        case _ where !concernsCopy(name, request): return
         case "FUNCTION":
             definitionChangeCount += 1
             try forwardFunction(request)
@@ -78,15 +77,14 @@ struct ChangeForwarder {
             for sample in Array(request.words.dropFirst()).chunks(of: 3) {
                 try forwardWrite("TS.ADD", Request(words: ["TS.ADD".requestBytes] + sample))
             }
-        case _ where (name.hasPrefix("FT.") || name.hasPrefix("_FT.")) && !name.hasPrefix("FT.SUG"):
+        case _ where Self.changesIndexes(name):
             definitionChangeCount += 1
             // Each primary repeats a change that the first has shared, and then finds it done.
             try writer.callAllPrimaries(request) { error in
                 [.indexExists, .unknownIndex, .alias, .fieldExists].contains(ErrorKind(error))
             }
-        case "FLUSHALL" where isWhole && extra.isEmpty, "FLUSHDB" where isWhole && extra.isEmpty:
-            try writer.callAllPrimaries(request, in: database)
-            if name == "FLUSHALL" || database == 0 { try writer.dropIndexes() }
+        case "FLUSHALL" where mayFlush, "FLUSHDB" where mayFlush:
+            try forwardFlush(name, request)
             stale.formUnion(copies.keys)
         default: try forwardWrite(name, request)
         }
@@ -99,24 +97,59 @@ struct ChangeForwarder {
         stale.formUnion(exchange(&writer.doubtfulKeys, with: []))
         guard Clock.coarseMonotonicMilliseconds() >= copiedAt + Self.copyingIntervalMilliseconds else { return }
         copies = copies.filter { $0.value.after > offset }
-        for (database, keys) in Dictionary(grouping: exchange(&stale, with: []), by: \.database) {
+        for (database, keys) in shard.share(of: exchange(&stale, with: [])) {
             for some in keys.chunks(of: 100) { try copy(some, in: database) }
         }
         try writer.flush()
         copiedAt = Clock.coarseMonotonicMilliseconds()
     }
 
+    private func concernsCopy(_ name: String, _ request: Request) -> Bool {
+        func isCopied(_ database: Int?) -> Bool { database.flatMap(databases.target) != nil }
+        return switch name {
+        case _ where databases.isWhole: true
+        case "FLUSHALL": true
+        // The programs of other databases may need a library that the source deletes.
+        case "FUNCTION": !shard.isInTarget && ["FUNCTION LOAD", "FUNCTION RESTORE"].contains(request.title)
+        case "SWAPDB": isCopied(request.number(at: 1)) || isCopied(request.number(at: 2))
+        case _ where Self.changesIndexes(name): databases.keepsIndexes
+        default: isCopied(database) || isCopied(Self.destination(name, request))
+        }
+    }
+
+    private static func changesIndexes(_ name: String) -> Bool {
+        (name.hasPrefix("FT.") || name.hasPrefix("_FT.")) && !name.hasPrefix("FT.SUG")
+    }
+
+    /// The database that MOVE or COPY names.
+    private static func destination(_ name: String, _ request: Request) -> Int? {
+        switch name {
+        case "MOVE": request.number(at: 2)
+        case "COPY": request.words.indices.dropFirst(3).compactMap { request.number(at: $0) }.last
+        default: nil
+        }
+    }
+
+    private func forwardFlush(_ name: String, _ request: Request) throws {
+        if name == "FLUSHALL", !databases.isWhole {
+            // Database 0 comes last, and stays selected for the indexes.
+            for target in databases.targets.reversed() { try writer.callAllPrimaries(["FLUSHDB"], in: target) }
+        } else if let target = databases.target(of: database) {
+            try writer.callAllPrimaries(request, in: target)
+        }
+        if databases.keepsIndexes, name == "FLUSHALL" || database == 0 { try writer.dropIndexes() }
+    }
+
     private mutating func forwardWrite(_ name: String, _ request: Request) throws {
-        var keys = try keyFinder.keys(of: request).map { Key(database: database, name: $0) }
-        guard let first = keys.first, let last = keys.last else {
+        var named = try keyFinder.keys(of: request).map { (database: database, name: $0) }
+        guard let last = named.last else {
             throw AdminError(
                 "The source has run \(request.title), which an import cannot follow. Run it again with --flush."
             )
         }
-        if name == "MOVE", let other = request.number(at: 2) { keys.append(Key(database: other, name: first.name)) }
-        if name == "COPY", let index = request.words.indices.dropFirst(3).last(where: { request.number(at: $0) != nil })
-        {
-            keys.append(Key(database: request.number(at: index) ?? 0, name: last.name))
+        if let other = Self.destination(name, request) { named.append((other, last.name)) }
+        let keys = named.compactMap { key in
+            databases.target(of: key.database).map { Key(database: $0, name: key.name) }
         }
         changedKeys += keys
         for key in keys {
@@ -125,7 +158,7 @@ struct ChangeForwarder {
                 if offset > copy.before { stale.insert(key) }
             } else if name == "DEL" || name == "UNLINK" {
                 try writer.write([name, key.name], to: key) { _ in true }
-            } else if keys.count > 1 || Self.mayHaveOtherResult(name, request) {
+            } else if named.count > 1 || Self.mayHaveOtherResult(name, request) {
                 stale.insert(key)
             } else if mayBeEvicted, !Self.replacesKey(name, request) {
                 stale.insert(key)
@@ -170,8 +203,8 @@ struct ChangeForwarder {
     private func forwardFunction(_ request: Request) throws {
         switch request.title {
         case "FUNCTION LOAD": try writer.callAllPrimaries(["FUNCTION", "LOAD", "REPLACE", request.words.last ?? []])
-        case "FUNCTION RESTORE" where request.words.count == 3:
-            try writer.callAllPrimaries(Request(words: request.words + ["REPLACE".requestBytes]))
+        case "FUNCTION RESTORE" where request.words.count == 3 || !databases.isWhole:
+            try writer.callAllPrimaries(Request(words: request.words.prefix(3) + ["REPLACE".requestBytes]))
         default: try writer.callAllPrimaries(request) { ErrorKind($0) == .library }
         }
     }

@@ -1,6 +1,7 @@
 // The compaction rules of the time series in a snapshot.
 
 internal import ApusFeatures
+internal import ApusProtocol
 
 struct CompactionRules: Sendable {
     /// After a RENAME in Apus, a rule keeps the former names of its series.
@@ -35,7 +36,7 @@ struct CompactionRules: Sendable {
         destinations.merge(other.destinations) { $1 }
     }
 
-    var remarks: [String] { restingRemarks + halfRemarks }
+    func remarks(under placement: Placement) -> [String] { restingRemarks(under: placement) + halfRemarks }
 
     private var halfRemarks: [String] {
         Set(sources.keys).symmetricDifference(destinations.keys).compactMap { sources[$0] ?? destinations[$0] }.map {
@@ -44,10 +45,12 @@ struct CompactionRules: Sendable {
     }
 
     /// A heading and a line for each rule that rests, or nothing.
-    private var restingRemarks: [String] {
+    private func restingRemarks(under placement: Placement) -> [String] {
         // A node applies a rule only within one slot.
         let resting = sources.compactMap { rule, source in
-            destinations[rule].flatMap { $0.slot == source.slot ? nil : "from \(source) to \($0)" }
+            destinations[rule].flatMap {
+                $0.slot(by: placement) == source.slot(by: placement) ? nil : "from \(source) to \($0)"
+            }
         }
         guard !resting.isEmpty else { return [] }
         return [

@@ -22,6 +22,7 @@ struct Comparison: SnapshotConsumer {
         var repaired: [Key] = []
         /// The keys that the cluster lacks, or has with another value or expiry.
         var differing: [Key] = []
+        var differingSlots = SlotSet()
         var libraries: Set<[UInt8]> = []
         var definitions = Definitions()
         var rules = CompactionRules()
@@ -33,7 +34,7 @@ struct Comparison: SnapshotConsumer {
 
         /// Such as `3 keys in 2 slots (5 9), for example "a"`.
         var differenceText: String {
-            "\(counted(differing.count, "key")) in \(SlotSet(differing.map(\.slot)).summary)"
+            "\(counted(differing.count, "key")) in \(differingSlots.summary)"
                 + (differing.first.map { ", for example \($0)" } ?? "")
         }
     }
@@ -73,6 +74,7 @@ struct Comparison: SnapshotConsumer {
             total.definitions.merge(part.definitions)
             total.rules.merge(part.rules)
             total.differing += part.differing
+            total.differingSlots.formUnion(part.differingSlots)
             total.libraries.formUnion(part.libraries)
         }
     }
@@ -109,6 +111,8 @@ struct Comparison: SnapshotConsumer {
             differing[start...] = try compare(repaired).differing[...]
         }
         result.differing += differing.map(\.key)
+        let slots = differing.map { $0.key.slot(by: cluster.placement) }
+        result.differingSlots.formUnion(SlotSet(slots))
     }
 
     private func compare(_ keys: [StoredKey]) throws -> (differing: [StoredKey], unreadableCount: Int) {

@@ -3,7 +3,7 @@
 internal import ApusProtocol
 
 package struct CopyOptions: Sendable {
-    /// Whether all keys of the cluster are deleted first.
+    /// Whether all keys of the target databases are deleted first.
     let flushes: Bool
     /// Whether all keys are read back and compared.
     let verifies: Bool
@@ -13,17 +13,20 @@ package struct CopyOptions: Sendable {
     let skipsModuleData: Bool
     /// Whether libraries that the cluster shares are replaced, too.
     let replacesFunctions: Bool
+    let databases: DatabaseMap
 
     package init(
         flushes: Bool,
         verifies: Bool,
         allowsEvictions: Bool,
         skipsModuleData: Bool,
-        replacesFunctions: Bool = false
+        replacesFunctions: Bool = false,
+        databases: DatabaseMap = DatabaseMap()
     ) {
+        self.databases = databases
         self.replacesFunctions = replacesFunctions
         self.flushes = flushes
-        self.verifies = verifies && !allowsEvictions
+        self.verifies = verifies
         self.allowsEvictions = allowsEvictions
         self.skipsModuleData = skipsModuleData
     }
@@ -38,6 +41,8 @@ package struct Selection: Sendable {
     let shiftsExpiries: Bool
     /// The age of the backup, if they do.
     var shiftMilliseconds: Int64 = 0
+    /// False for a copy within one cluster, which has them already.
+    var hasLibraries = true
 
     package init(patterns: [String] = [], hasUsers: Bool = true, shiftsExpiries: Bool = false) {
         self.patterns = patterns.map { Array($0.utf8) }

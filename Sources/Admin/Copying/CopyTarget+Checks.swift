@@ -13,7 +13,8 @@ extension CopyTarget {
         try require(databases: inventory.databases)
         if !inventory.libraries.isEmpty { try rights.requireOnAll([["FUNCTION", "LOAD", "REPLACE", ""]]) }
         try require(inventory.definitions)
-        let replacedShare = flushes ? 0 : try presentShare(of: inventory.samples.values)
+        try requireNoOtherVersion(of: inventory.libraries)
+        let replacedShare = flushes && options.databases.isWhole ? 0 : try presentShare(of: inventory.samples.values)
         let hasIndexes = !inventory.definitions.indexes.isEmpty
         var (totalRoom, isFull) = (Int?.some(0), false)
         for owner in survey.owners {
@@ -21,20 +22,26 @@ extension CopyTarget {
             let limit = owner.info.number("maxmemory")
             let policy = owner.info["maxmemory_policy"]
             let evicts = policy.hasPrefix("allkeys") || policy.hasPrefix("volatile") && !inventory.hasPermanentKey
-            guard limit > 0, !(evicts && options.allowsEvictions) else {
+            guard limit > 0, !(evicts && mayLoseKeys) else {
                 totalRoom = nil
                 continue
             }
             let keyBytes = inventory.byteCount(on: owner) + (indexBytes?[owner.id] ?? 0)
             // Tables grow in steps, and the requests wait in buffers.
             let needed = keyBytes + keyBytes / 20 + 2 * inventory.largestPayloadByteCount + min(keyBytes, 1 << 20)
-            let freed = min(owner.info.dataByteCount, flushes ? .max : Int(Double(keyBytes) * replacedShare))
+            // A node does not know the memory of each database.
+            let isEmptied = flushes && options.databases.keyCount(inTarget: owner.info) == owner.info.keyCount
+            let givesWay = options.allowsEvictions && !mayLoseKeys && policy != "noeviction"
+            let freed = min(
+                owner.info.dataByteCount,
+                isEmptied || givesWay ? .max : Int(Double(keyBytes) * replacedShare)
+            )
             let room = max(0, owner.info.freeByteCount + freed)
             guard needed <= room else {
                 throw AdminError(
                     "The keys \(hasIndexes ? "and indexes " : "")for \(owner.address) need about \(byteText(needed)), "
                         + "and it has room for \(byteText(room)) below its maxmemory. Raise that limit, or add shards."
-                        + (evicts ? " For a cache, pass --allow-evictions." : "") + " Nothing was changed."
+                        + (evicts && !givesWay ? " For a cache, pass --allow-evictions." : "") + " Nothing was changed."
                 )
             }
             totalRoom = totalRoom.map { $0 + room }
@@ -75,6 +82,18 @@ extension CopyTarget {
         }
     }
 
+    /// All databases share the libraries, so the programs of another database may need the present version.
+    private func requireNoOtherVersion(of libraries: Set<[UInt8]>) throws {
+        guard !options.databases.isWhole, !options.replacesFunctions, !libraries.isEmpty else { return }
+        let replies = try survey.owners.flatMap { try cluster.connection(to: $0).pipeline([RemoteLibraries.request]) }
+        let others = Set(replies.flatMap { RemoteLibraries.sources(in: $0).values }).subtracting(libraries).map(heading)
+        guard let taken = libraries.map(heading).first(where: others.contains) else { return }
+        throw AdminError(
+            "The cluster has another version of the function library \"\(taken)\", which all databases share. "
+                + "Rename it in the source, or pass --replace-functions. Nothing was changed."
+        )
+    }
+
     private func require(_ definitions: Definitions) throws {
         try definitions.requireAgreement()
         guard !definitions.isEmpty else { return }
@@ -97,7 +116,7 @@ extension CopyTarget {
 
     /// The share of these keys that the cluster has already.
     private func presentShare(of keys: some Collection<Key>) throws -> Double {
-        guard survey.keyCount > 0, !keys.isEmpty, isAtRisk else { return 0 }
+        guard keyCount(in: survey) > 0, !keys.isEmpty, isAtRisk else { return 0 }
         let sample = Array(keys.prefix(1000))
         let replies = try KeyWriter(entry: cluster.entry, cluster.access).read(sample) { [["EXISTS", $0]] }
         return Double(replies.count { $0[0].integer == 1 }) / Double(sample.count)

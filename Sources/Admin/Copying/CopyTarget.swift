@@ -17,8 +17,9 @@ struct CopyTarget: Sendable {
         self.options = options
         indexKeeper = IndexKeeper(cluster)
         survey = try Self.wholeSurvey(of: cluster)
-        rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, flushing: options.flushes)
-        guard flushes, try !cluster.connection(to: survey.owners[0]).attempt("FT._LIST").elements.isEmpty else {
+        rights = try TargetRights(on: survey.owners.map(\.address), cluster.access, options)
+        try require(databases: Set(options.databases.targets))
+        guard dropsIndexes, try !cluster.connection(to: survey.owners[0]).attempt("FT._LIST").elements.isEmpty else {
             return
         }
         try rights.requireOnAll([["FT._DROPINDEXIFX", "\0"]])
@@ -32,8 +33,14 @@ struct CopyTarget: Sendable {
     }
 
     var flushes: Bool { options.flushes }
-    var verifies: Bool { options.verifies && rights.mayVerify }
-    var deletesKeys: Bool { flushes && survey.keyCount > 0 }
+    var verifies: Bool { options.verifies && rights.mayVerify && !mayLoseKeys }
+    /// Whether copied keys may be evicted. For protected databases, only other keys give way.
+    var mayLoseKeys: Bool {
+        let isProtected = survey.owners.allSatisfy { options.databases.targets.allSatisfy($0.protects) }
+        return options.allowsEvictions && (options.databases.isWhole || !isProtected)
+    }
+    var deletesKeys: Bool { flushes && keyCount(in: survey) > 0 }
+    private var dropsIndexes: Bool { flushes && options.databases.source(of: 0) != nil }
 
     var hasMemoryLimit: Bool { survey.owners.contains { $0.info.number("maxmemory") > 0 } }
     /// Whether a copy deletes keys, or could evict some.
@@ -41,16 +48,25 @@ struct CopyTarget: Sendable {
 
     var plan: [String] {
         guard deletesKeys else { return [] }
+        guard options.databases.isWhole else {
+            return ["Delete all keys of \(options.databases.targetText) (\(keyCount(in: survey)))."]
+        }
         let byteCount = survey.owners.reduce(0) { $0 + $1.info.dataByteCount }
-        return ["Delete all keys of the cluster (\(survey.keyCount)), which take \(byteText(byteCount))."]
+        return ["Delete all keys of the cluster (\(keyCount(in: survey))), which take \(byteText(byteCount))."]
     }
 
     var remarks: [String] {
+        let place = options.databases.isWhole ? "" : " in \(options.databases.targetText)"
         let kept =
-            "The cluster has \(counted(survey.keyCount, "key")). Those with the same name are replaced, and the others stay; --flush deletes them."
-        return (flushes || survey.keyCount == 0 ? [] : [kept])
+            "The cluster has \(counted(keyCount(in: survey), "key"))\(place). Those with the same name are replaced, and the others stay; --flush deletes them."
+        return (flushes || keyCount(in: survey) == 0 ? [] : [kept])
             + (rights.mayVerify
                 ? [] : ["This user may not read keys with DUMP, so the copied values cannot be verified."])
+    }
+
+    /// Counts the keys of the databases that the copy writes into.
+    func keyCount(in survey: Survey) -> Int {
+        survey.owners.reduce(0) { $0 + options.databases.keyCount(inTarget: $1.info) }
     }
 
     /// Makes the checks that need writes, and then deletes the keys if that was asked for.
@@ -74,10 +90,10 @@ struct CopyTarget: Sendable {
         // A slot that moves meanwhile can bring its keys to a primary that is empty already.
         var flushed: Survey?
         while flushes, flushed?.hasSameOwners(as: survey) != true {
-            for owner in survey.owners { try cluster.connection(to: owner).call("FLUSHALL") }
+            for owner in survey.owners { try flush(cluster.connection(to: owner)) }
             (flushed, survey) = (survey, try Self.wholeSurvey(of: cluster))
         }
-        if flushes { try cluster.dropIndexes(on: survey.owners) }
+        if dropsIndexes { try cluster.dropIndexes(on: survey.owners) }
         if let inventory { try adopt(inventory.definitions, replacesUnknown: true) }
         return TargetWatch(cluster, since: survey, allowingEvictions: options.allowsEvictions)
     }
@@ -91,6 +107,15 @@ struct CopyTarget: Sendable {
             )
         }
         return survey
+    }
+
+    private func flush(_ primary: Connection) throws {
+        if options.databases.isWhole { try primary.call("FLUSHALL") }
+        for database in options.databases.targets {
+            try primary.select(database)
+            try primary.call("FLUSHDB")
+        }
+        try primary.select(0)
     }
 
     /// Stores and deletes a value of each type. This shows that the primary knows the types, and has its disk and its

@@ -63,7 +63,7 @@ final class Follower: Sendable {
     /// Copies those of the keys again that belong to this follower's shard.
     func distrust(_ keys: [Key]) {
         distrusted.withLock { distrusted in
-            distrusted += keys.filter { shard.slots.contains($0.slot) }
+            distrusted += keys.filter(shard.holds)
             shared.withLock { shared in
                 guard case .success(var state) = shared, !distrusted.isEmpty else { return }
                 state.isExact = false
@@ -89,12 +89,10 @@ final class Follower: Sendable {
         }
         try reader.finish(&loader)
         try creation.adopt(loader.definitions)
-        let source = RemoteCluster(entry: shard.address, shard.access)
         var forwarder = ChangeForwarder(
-            from: source,
-            isWhole: shard.slots.count == slotCount,
+            from: shard,
             to: writer,
-            mayBeEvicted: target.options.allowsEvictions,
+            mayBeEvicted: target.mayLoseKeys,
             offset: stream.offset,
             extra: loader.extra
         )

@@ -13,12 +13,7 @@ extension RemoteCluster {
         _ reporter: any Reporter
     ) throws -> Change {
         let target = try CopyTarget(self, options)
-        let source = try ImportSource(
-            address,
-            sourceAccess,
-            into: target.survey,
-            skipsModuleData: options.skipsModuleData
-        )
+        let source = try ImportSource(address, sourceAccess, into: target.survey, options)
         try target.require(databases: source.databases)
         try target.rights.requireOnAll(options.flushes ? [] : [["SCAN", 0]])
         _ = try source.offsets()
@@ -29,10 +24,12 @@ extension RemoteCluster {
         // This reads all data once more, which is worth it only if a failure later would do harm, or is likely.
         let reading = ProgressCounter(title: "Checking the source", total: nil, unit: "bytes", reporter)
         let inventory =
-            try target.isAtRisk || source.mayHaveModules() ? Inventory(of: source.shards, for: target, reading) : nil
+            try target.isAtRisk || !options.databases.isWhole || source.mayHaveModules()
+            ? Inventory(of: source.shards, for: target, reading) : nil
         let sizes =
             try inventory.map {
-                try target.require($0, indexBytes: target.indexBytes(of: $0, sourceByteCount: source.dataByteCount))
+                let indexBytes = target.indexBytes(of: $0, sourceByteCount: source.dataByteCount)
+                return try target.require($0, indexBytes: source.isCopiedWhole ? indexBytes : nil)
             }
             ?? "The data take \(byteText(source.dataByteCount)) in the source."
         let servers =
@@ -45,7 +42,7 @@ extension RemoteCluster {
             ] + (target.verifies ? ["Compare all keys with the source when it gets no more writes."] : [])
         var change = Change(plan: target.plan + steps) { [self] reporter in
             var present: Set<Key> = []
-            if !target.flushes { try forEachBatchOfKeys { present.formUnion($0) } }
+            if !target.flushes { try forEachBatchOfKeys(in: options.databases) { present.formUnion($0) } }
             // No key is deleted before each server has agreed to send its snapshot.
             let streams = try concurrently(source.shards) {
                 try SnapshotStream(Connection(to: $0.address, sourceAccess), for: .following)
@@ -57,7 +54,7 @@ extension RemoteCluster {
                 Follower(
                     shard,
                     into: target,
-                    present: present.filter { shard.slots.contains($0.slot) },
+                    present: present.filter(shard.holds),
                     tally,
                     creation
                 )
@@ -78,15 +75,17 @@ extension RemoteCluster {
             try supervision.run(untilIdle: untilIdle)
         }
         change.remarks = [sizes, missingRight].compactMap { $0 } + target.remarks
-        change.remarks += try (inventory?.remarks ?? []) + source.differences(from: target)
+        change.remarks += options.databases.remarks(filled: source.databases)
+        change.remarks +=
+            try (inventory?.remarks(under: target.survey.placement) ?? []) + source.differences(from: target)
         return change
     }
 
-    /// Lists the keys of all primaries. A key whose slot moves meanwhile may be missing.
-    func forEachBatchOfKeys(_ body: ([Key]) throws -> Void) throws {
+    /// Lists the keys of the target databases. A key whose slot moves meanwhile may be missing.
+    func forEachBatchOfKeys(in databases: DatabaseMap, _ body: ([Key]) throws -> Void) throws {
         for owner in try steadySurvey().owners {
             let connection = try Connection(to: owner.address, access)
-            for database in try connection.info("keyspace").keyCounts.keys {
+            for database in try connection.info("keyspace").keyCounts.keys where databases.source(of: database) != nil {
                 try connection.select(database)
                 var cursor = "0"
                 repeat {

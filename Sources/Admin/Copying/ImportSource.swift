@@ -10,10 +10,24 @@ struct ImportSource: Sendable {
         let slots: SlotSet
         let info: InfoFields
         let access: Access
-        let skipsModuleData: Bool
+        let options: CopyOptions
+        var placement = Placement.spread
+        /// Whether the copy is within one cluster.
+        var isInTarget = false
+
+        func holds(_ key: Key) -> Bool { database(of: key) != nil }
+
+        /// Returns the keys of this shard, by their database in the source.
+        func share(of keys: some Sequence<Key>) -> [Int: [Key]] {
+            keys.reduce(into: [:]) { share, key in
+                if let database = database(of: key) { share[database, default: []].append(key) }
+            }
+        }
 
         func makeReader() -> SnapshotReader {
-            SnapshotReader(address.description, slots: slots, skipsModuleData: skipsModuleData)
+            var selection = Selection()
+            selection.hasLibraries = !isInTarget
+            return SnapshotReader(address.description, slots: slots, options, selection)
         }
 
         func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
@@ -25,6 +39,11 @@ struct ImportSource: Sendable {
             }
             try reader.finish(&consumer)
         }
+
+        private func database(of key: Key) -> Int? {
+            guard let database = options.databases.source(of: key.database) else { return nil }
+            return slots.contains(key.name.withBytes { placement.slot(of: $0, in: database) }) ? database : nil
+        }
     }
 
     let shards: [Shard]
@@ -34,7 +53,7 @@ struct ImportSource: Sendable {
     private let sentinel: NodeAddress?
 
     /// - Parameter entry: a server, a node of a cluster, or a Sentinel.
-    init(_ entry: NodeAddress, _ access: Access, into target: Survey, skipsModuleData: Bool) throws {
+    init(_ entry: NodeAddress, _ access: Access, into target: Survey, _ options: CopyOptions) throws {
         remote = try RemoteCluster(entry: entry, access).behindGateway(onlyReads: false)
         let entry = remote.entry
         let facts = try remote.connection(to: entry).info()
@@ -49,16 +68,20 @@ struct ImportSource: Sendable {
                     slots: SlotSet(0..<slotCount),
                     info: info,
                     access: access,
-                    skipsModuleData: skipsModuleData
+                    options: options
                 )
             ]
             return
         }
         let survey = try remote.steadySurvey()
         try survey.requireOwners()
-        guard survey.nodes.allSatisfy({ target[$0.id] == nil }) else {
-            throw AdminError("\(address) is a node of this cluster.")
+        let isInTarget = survey.nodes.contains { target[$0.id] != nil }
+        guard !isInTarget || !options.databases.isWhole else {
+            throw AdminError(
+                "\(address) is a node of this cluster. To copy one of its databases, pass --database FROM:TO."
+            )
         }
+        if isInTarget { try options.databases.requireSeparateTargets() }
         guard survey.openSlots.isEmpty else { throw AdminError("The source has open slots. Finish their moves first.") }
         shards = survey.owners.map {
             Shard(
@@ -66,7 +89,9 @@ struct ImportSource: Sendable {
                 slots: $0.line.slots,
                 info: $0.info,
                 access: access,
-                skipsModuleData: skipsModuleData
+                options: options,
+                placement: survey.placement,
+                isInTarget: isInTarget
             )
         }
     }
@@ -93,8 +118,11 @@ struct ImportSource: Sendable {
         ).sorted()
     }
 
-    var keyCount: Int { shards.reduce(0) { $0 + $1.info.keyCount } }
-    var databases: Set<Int> { Set(shards.flatMap(\.info.keyCounts.keys)) }
+    var keyCount: Int { shards.reduce(0) { $0 + $1.options.databases.keyCount(inSource: $1.info) } }
+    /// Whether no key of the source is left out.
+    var isCopiedWhole: Bool { keyCount == shards.reduce(0) { $0 + $1.info.keyCount } }
+    /// The databases of the target that get keys.
+    var databases: Set<Int> { Set(shards.flatMap { $0.info.keyCounts.keys.compactMap($0.options.databases.target) }) }
 
     var dataByteCount: Int { shards.reduce(0) { $0 + $1.info.dataByteCount } }
 
@@ -123,9 +151,7 @@ struct ImportSource: Sendable {
     /// Returns those of the keys that the source lacks.
     func lacking(_ keys: [Key]) throws -> [Key] {
         try shards.flatMap { shard in
-            try Dictionary(grouping: keys.filter { shard.slots.contains($0.slot) }, by: \.database).flatMap {
-                database,
-                keys in
+            try shard.share(of: keys).flatMap { database, keys in
                 let connection = try remote.connection(to: shard.address)
                 guard (try? connection.select(database)) != nil else { return keys }
                 return zip(keys, try connection.callAll(keys.map { ["EXISTS", $0.name] })).filter { $1.integer == 0 }
@@ -149,6 +175,12 @@ struct ImportSource: Sendable {
         guard survey.openSlots.isEmpty, survey.owners.map(\.address) == shards.map(\.address),
             survey.owners.map(\.line.slots) == shards.map(\.slots)
         else { throw AdminError("Slots or roles have changed in the source. Run the import again with --flush.") }
+        guard let shard = shards.first,
+            survey.placement.difference(from: shard.placement).numbers.contains(where: {
+                shard.options.databases.target(of: $0) != nil
+            })
+        else { return }
+        throw AdminError("single-shard-databases has changed in the source. Run the import again with --flush.")
     }
 }
 

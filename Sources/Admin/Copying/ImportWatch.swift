@@ -34,7 +34,7 @@ struct ImportWatch {
     /// The number of times in a row that such keys have differed.
     var failedRepairCount = 0
 
-    private var reservation: String { target.options.allowsEvictions ? ", except for evicted keys" : "" }
+    private var reservation: String { target.mayLoseKeys ? ", except for evicted keys" : "" }
 
     mutating func run(untilIdle: Bool) throws {
         var (phase, writeCount, quietTurnCount) = (Phase.copying, 0, 0)
@@ -178,7 +178,7 @@ struct ImportWatch {
         }
         try result.definitions.requireAgreement()
         try target.verify(result.definitions, reporter)
-        result.rules.remarks.forEach(reporter.note)
+        result.rules.remarks(under: target.survey.placement).forEach(reporter.note)
         ruleKeys = result.rules.keys
         definitionChangeCount = changeCount
     }
@@ -208,7 +208,9 @@ struct ImportWatch {
     /// Such keys are not deleted, because a client of the cluster may have written them.
     private func requireNoLostDeletion() throws {
         var surplus: [Key] = []
-        try target.cluster.forEachBatchOfKeys { surplus += try source.lacking($0.filter { !present.contains($0) }) }
+        try target.cluster.forEachBatchOfKeys(in: target.options.databases) {
+            surplus += try source.lacking($0.filter { !present.contains($0) })
+        }
         guard !surplus.isEmpty else { return }
         // The deletion of a key may have been on its way.
         sleep(1)

@@ -6,6 +6,7 @@
 internal import ApusCluster
 internal import ApusFeatures
 internal import ApusLink
+internal import ApusProtocol
 
 struct IndexSample: SnapshotConsumer {
     private struct Kind: Hashable {
@@ -41,6 +42,7 @@ struct IndexSample: SnapshotConsumer {
     private let prefixLengths: Set<Int>
     private let owners: [Survey.Node]
     private let ownerPlaces: [Int]
+    private let placement: Placement
     private var groups: [Kind: Group] = [:]
 
     init(of indexes: [Definitions.Index], for survey: Survey) {
@@ -50,6 +52,7 @@ struct IndexSample: SnapshotConsumer {
         prefixLengths = Set(indexesByPrefix.keys.map(\.count))
         owners = survey.owners
         ownerPlaces = survey.ownerPlaces
+        placement = survey.placement
     }
 
     mutating func add(_ stored: StoredKey) {
@@ -59,7 +62,11 @@ struct IndexSample: SnapshotConsumer {
         let sizeClass = (Int.bitWidth - stored.payload.count.leadingZeroBitCount + 1) / 2
         let fitting = (Self.limits.byteCount * covering.count / indexes.count) >> (2 * sizeClass)
         groups[Kind(indexes: covering.sorted(), sizeClass: sizeClass), default: Group()]
-            .add(stored, owner: ownerPlaces[stored.key.slot], capacity: min(max(4, fitting), Self.limits.count))
+            .add(
+                stored,
+                owner: ownerPlaces[stored.key.slot(by: placement)],
+                capacity: min(max(4, fitting), Self.limits.count)
+            )
     }
 
     /// The memory of the indexes on each primary.

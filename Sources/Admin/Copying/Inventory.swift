@@ -8,7 +8,7 @@ internal import ApusProtocol
 internal import ApusSystem
 
 struct Inventory: Sendable {
-    /// The memory of each slot's keys on a node of Apus.
+    /// The memory of each slot's keys on a node of Apus. All slots here are those of the target.
     private(set) var slotBytes = [Int](repeating: 0, count: slotCount)
     private(set) var slotKeyCounts = [Int](repeating: 0, count: slotCount)
     private(set) var expiredCount = 0
@@ -34,7 +34,7 @@ struct Inventory: Sendable {
     var keyCount: Int { slotKeyCounts.reduce(0, +) }
 
     /// Sentences about all that will not be in the cluster as it is in the source.
-    var remarks: [String] {
+    func remarks(under placement: Placement) -> [String] {
         var remarks: [String] = []
         if !omissions.names.isEmpty {
             remarks.append("Left out: \(listed(omissions.names, separator: "; ", total: omissions.count)).")
@@ -44,7 +44,7 @@ struct Inventory: Sendable {
                 "The cluster could not try \(counted(untried.count, "value")), and may refuse one after its keys are deleted: \(untried.reason)"
             )
         }
-        return remarks + rules.remarks
+        return remarks + rules.remarks(under: placement)
             + Dictionary(grouping: libraries, by: heading(ofLibrary:)).filter { $0.value.count > 1 }.keys.sorted().map {
                 "The sources have different versions of the function library \"\($0)\". The cluster gets any one of them."
             }
@@ -63,7 +63,11 @@ struct Inventory: Sendable {
     ///   target must also decode the values.
     init(of sources: [some SnapshotSource], for cluster: CopyTarget, _ tally: ProgressCounter) throws {
         let parts = concurrently(sources, width: 4) { source in
-            var taker = Taker(rights: cluster.rights, trial: cluster.deletesKeys ? try ValueTrial(on: cluster) : nil)
+            var taker = Taker(
+                rights: cluster.rights,
+                placement: cluster.survey.placement,
+                trial: cluster.deletesKeys ? try ValueTrial(on: cluster) : nil
+            )
             try source.read(into: &taker, onPiece: tally.add)
             return taker.inventory
         }
@@ -89,6 +93,7 @@ struct Inventory: Sendable {
 
     private struct Taker: SnapshotConsumer {
         let rights: TargetRights
+        let placement: Placement
         var trial: ValueTrial?
         var inventory = Inventory()
         var unchecked: [Key] = []
@@ -96,7 +101,7 @@ struct Inventory: Sendable {
         let now = Clock.unixMilliseconds()
 
         mutating func add(_ stored: StoredKey) throws {
-            let (key, payload, slot) = (stored.key, stored.payload, stored.key.slot)
+            let (key, payload, slot) = (stored.key, stored.payload, stored.key.slot(by: placement))
             guard let byteCount = inspector.byteCount(of: payload, key: key.name, expiry: stored.expiry) else {
                 throw AdminError("The value of the key \(key) is damaged: \(inspector.fault(of: payload) ?? "").")
             }

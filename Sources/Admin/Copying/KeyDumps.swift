@@ -14,7 +14,7 @@ struct KeyDumps: SnapshotSource {
     func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
         let source = RemoteCluster(entry: shard.address, shard.access)
         var keyFinder = KeyFinder(source)
-        for (database, keys) in Dictionary(grouping: keys.filter { shard.slots.contains($0.slot) }, by: \.database) {
+        for (database, keys) in shard.share(of: keys) {
             for some in keys.chunks(of: 100) {
                 for case let stored? in try source.dump(some, in: database, &keyFinder).values {
                     try consumer.add(stored)

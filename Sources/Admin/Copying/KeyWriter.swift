@@ -6,11 +6,13 @@ internal import ApusProtocol
 internal import Glibc
 
 struct Key: Hashable, Sendable, CustomStringConvertible {
+    /// Its number in the target of the copy.
     let database: Int
     let name: [UInt8]
 
-    var slot: Int { name.withBytes(hashSlot) }
     var description: String { "\"\(String(decoding: name.prefix(100), as: UTF8.self))\"" }
+
+    func slot(by placement: Placement) -> Int { name.withBytes { placement.slot(of: $0, in: database) } }
 }
 
 /// Memory: has its own connections. Thread: one.
@@ -26,6 +28,8 @@ final class KeyWriter {
 
     /// The keys that may differ from their source. The caller empties the set.
     var doubtfulKeys: Set<Key> = []
+
+    private(set) var placement = Placement.spread
 
     private let cluster: RemoteCluster
     private var primaries: [Survey.Node] = []
@@ -58,7 +62,9 @@ final class KeyWriter {
         try repeatWhilePassing {
             var failure: AdminError?
             let open = keys.indices.filter { answers[$0] == nil }
-            let shares = Dictionary(grouping: open) { Place(owner: owners[keys[$0].slot], database: keys[$0].database) }
+            let shares = Dictionary(grouping: open) {
+                Place(owner: owners[keys[$0].slot(by: placement)], database: keys[$0].database)
+            }
             for (place, share) in shares {
                 let connection = try cluster.connection(to: primaries[place.owner])
                 try connection.select(forCopy: place.database)
@@ -120,7 +126,8 @@ final class KeyWriter {
         byteCount = 0
         try repeatWhilePassing {
             var failure: AdminError?
-            for (owner, share) in Dictionary(grouping: exchange(&writes, with: []), by: { owners[$0.key.slot] }) {
+            let shares = Dictionary(grouping: exchange(&writes, with: [])) { owners[$0.key.slot(by: placement)] }
+            for (owner, share) in shares {
                 if let reason = try send(share, to: primaries[owner]) { failure = reason }
             }
             if failure != nil, writes.isEmpty { _ = try? findOwners() }
@@ -174,6 +181,7 @@ final class KeyWriter {
     @discardableResult private func findOwners() throws -> Survey {
         let survey = try cluster.survey()
         guard !survey.owners.isEmpty else { throw AdminError("No node owns a slot.") }
+        placement = survey.placement
         // A primary that was replaced may still claim its slots, but with a lesser epoch.
         primaries = survey.owners.sorted { $0.line.epoch < $1.line.epoch }
         owners = [Int](repeating: 0, count: slotCount)

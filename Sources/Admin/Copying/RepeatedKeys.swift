@@ -2,10 +2,12 @@
 
 internal import ApusCluster
 internal import ApusFeatures
+internal import ApusProtocol
 internal import ApusSystem
 
 struct RepeatedKeys: SnapshotConsumer {
     private let slots: SlotSet
+    private let placement: Placement
     private let inspector = PayloadInspector()
     private let now = Clock.unixMilliseconds()
     private var path = ""
@@ -15,8 +17,8 @@ struct RepeatedKeys: SnapshotConsumer {
     /// Returns how many keys repeat an earlier one. Throws if one has another value or expiry.
     ///
     /// - Parameter slots: those of which several files have keys. The shards of a cluster have none in common.
-    static func count(in files: [SnapshotFile], slots: SlotSet) throws -> Int {
-        var finder = RepeatedKeys(slots: slots)
+    static func count(in files: [SnapshotFile], slots: SlotSet, by placement: Placement) throws -> Int {
+        var finder = RepeatedKeys(slots: slots, placement: placement)
         for file in files where !slots.isEmpty {
             finder.path = file.path
             try file.read(into: &finder) { _ in }
@@ -25,7 +27,7 @@ struct RepeatedKeys: SnapshotConsumer {
     }
 
     mutating func add(_ stored: StoredKey) throws {
-        guard slots.contains(stored.key.slot) else { return }
+        guard slots.contains(stored.key.slot(by: placement)) else { return }
         let value = inspector.digest(of: stored.payload, at: now).hashValue
         guard let other = seen.updateValue((path, value, stored.expiry), forKey: stored.key) else { return }
         guard other.value == value, other.expiry == stored.expiry else {

@@ -31,11 +31,15 @@ extension RemoteCluster {
             ProgressCounter(title: title, total: files.reduce(0) { $0 + $1.byteCount }, unit: "bytes", reporter)
         }
         let inventory = try Inventory(of: files, for: target, tally("Verifying the backup", reporter))
-        let repeatedCount = try RepeatedKeys.count(in: files, slots: inventory.sharedSlots)
+        let placement = target.survey.placement
+        // The manifest gives each key to one file.
+        let repeatedCount =
+            manifest == nil ? try RepeatedKeys.count(in: files, slots: inventory.sharedSlots, by: placement) : 0
         let indexBytes = try target.indexBytes(of: inventory, in: files) { tally("Measuring the indexes", reporter) }
         let sizes = try target.require(inventory, indexBytes: indexBytes)
+        let listedCount = selection.isWhole && options.databases.isWhole ? manifest?.keyCount : nil
         let (keys, parts) = (
-            counted((selection.isWhole ? manifest?.keyCount : nil) ?? inventory.keyCount - repeatedCount, "key"),
+            counted(listedCount ?? inventory.keyCount - repeatedCount, "key"),
             counted(files.count, manifest == nil ? "file" : "shard")
         )
         let settings = try target.settings()
@@ -65,7 +69,8 @@ extension RemoteCluster {
             [manifest.map { "The backup was taken \(timeText($0.unixMilliseconds))." }, sizes].compactMap { $0 }
             + (expired == 0 ? [] : ["Left out: \(counted(expired, "key")) whose time to live has ended."])
             + target.remarks
-        change.remarks += inventory.remarks + userRemarks
+        change.remarks += options.databases.remarks(filled: inventory.databases)
+        change.remarks += inventory.remarks(under: placement) + userRemarks
         if !selection.isWhole {
             change.remarks.append("--match restores only keys, and no indexes, functions or users.")
         }
@@ -112,7 +117,7 @@ extension CopyTarget {
         try verify(inventory.definitions, reporter)
         let isProven = verifies && result.unreadableCount == 0
         // The successor of a primary may also have missed the deletion of the former keys.
-        guard !watch.hasSeenFailover || isProven && (!flushes || survey.keyCount <= keyCount) else {
+        guard !watch.hasSeenFailover || isProven && (!flushes || self.keyCount(in: survey) <= keyCount) else {
             throw AdminError("A primary was replaced meanwhile, so the cluster may differ from the backup.")
         }
         return isProven ? ", and compared them with the backup." : ".\(result.unreadableText)"

@@ -11,7 +11,7 @@ final class SnapshotFile: SnapshotSource {
     let byteCount: Int
     /// Nil for a plain file.
     private let shard: BackupManifest.Shard?
-    private let skipsModuleData: Bool
+    private let options: CopyOptions
     private let selection: Selection
     private let descriptor: Int32
 
@@ -24,7 +24,7 @@ final class SnapshotFile: SnapshotSource {
         self.selection = selection
         self.path = path
         self.shard = shard
-        skipsModuleData = options.skipsModuleData
+        self.options = options
         byteCount = Files.size(path)
         // Opening a pipe must not wait for its writer.
         descriptor = unsafe open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
@@ -39,7 +39,7 @@ final class SnapshotFile: SnapshotSource {
 
     func read(into consumer: inout some SnapshotConsumer, onPiece: (Int) throws -> Void) throws {
         let slots = shard?.slotSet ?? SlotSet(0..<slotCount)
-        let reader = SnapshotReader(shard?.file ?? path, slots: slots, skipsModuleData: skipsModuleData, selection)
+        let reader = SnapshotReader(shard?.file ?? path, slots: slots, options, selection)
         // A wrong checksum is the better explanation of an error in the contents, so it is reported first.
         var failure: (any Error)?
         let digest = shard == nil ? nil : try FileDigest()

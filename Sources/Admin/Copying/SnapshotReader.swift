@@ -40,6 +40,10 @@ extension SnapshotConsumer {
 final class SnapshotReader {
     private let origin: String
     private var slots: SlotSet
+    /// That of the file, which names it before the first key.
+    private var placement = Placement.spread
+    private var database = 0
+    private let databases: DatabaseMap
     private let skipsModuleData: Bool
     private let selection: Selection
     private let reader: RDBFileReader
@@ -48,11 +52,11 @@ final class SnapshotReader {
     /// - Parameters:
     ///   - origin: the name of the file or the node, for errors.
     ///   - slots: the slots whose keys count. Other keys are leftovers of a migration, which no client could see.
-    init(_ origin: String, slots: SlotSet, skipsModuleData: Bool, _ selection: Selection = Selection()) {
+    init(_ origin: String, slots: SlotSet, _ options: CopyOptions, _ selection: Selection = Selection()) {
         self.selection = selection
         self.origin = origin
         self.slots = slots
-        self.skipsModuleData = skipsModuleData
+        (databases, skipsModuleData) = (options.databases, options.skipsModuleData)
         var rules = RDBReadingRules(
             valueTypes: Feature.allValueTypes,
             moduleNames: Feature.allStateTypes.flatMap { $0.moduleNames }
@@ -66,13 +70,21 @@ final class SnapshotReader {
         while let item = try reading({ () throws(RDBFileError) in try reader.next() }) {
             switch item {
             case .key(let stored): try add(stored, to: &consumer)
-            case .library(let source) where selection.isWhole: try consumer.add(library: source)
-            case .moduleData(let data) where selection.isWhole: try add(data, to: &consumer)
+            case .database(let number): database = number
+            case .library(let source) where selection.isWhole && selection.hasLibraries:
+                try consumer.add(library: source)
+            case .moduleData(let data) where selection.isWhole && databases.target(of: 0) != nil:
+                try add(data, to: &consumer)
             case .skippedModule(let type, let name) where name?.withBytes(selection.contains) ?? selection.isWhole:
+                guard name == nil || databases.target(of: database) != nil else { continue }
                 let place = name.map { "the key \(Key(database: 0, name: $0)) has" } ?? "there are"
                 try skip("\(place) data of the module type '\(type)', which Apus does not have", &consumer)
             case .slotImport(_, let ranges): slots = slots.subtracting(SlotSet(ranges.joined()))
-            case .fact(let name, _) where name == Record.name.requestBytes:
+            case .fact(let name, let value) where name == Record.name.requestBytes:
+                if let rule = value.withBytes({ PlacementRule(record: $0) }) {
+                    placement = rule.placement
+                    continue
+                }
                 consumer.leaveOut("the transactions across shards that were open in \(origin)")
             default: continue
             }
@@ -93,8 +105,11 @@ final class SnapshotReader {
     }
 
     private func add(_ stored: RDBKey, to consumer: inout some SnapshotConsumer) throws {
-        let key = Key(database: stored.database, name: stored.withName { $0.array })
-        guard slots.contains(key.slot), stored.withName(selection.contains) else { return }
+        let slot = stored.withName { placement.slot(of: $0, in: stored.database) }
+        guard slots.contains(slot), let target = databases.target(of: stored.database),
+            stored.withName(selection.contains)
+        else { return }
+        let key = Key(database: target, name: stored.withName { $0.array })
         let payload = DumpPayload.encode(stored)
         if skipsModuleData, stored.isOfModule, let fault = inspector.fault(of: payload) {
             return try skip("the key \(key) cannot be loaded: \(fault)", &consumer)
@@ -105,6 +120,12 @@ final class SnapshotReader {
     private func add(_ data: ModuleData, to consumer: inout some SnapshotConsumer) throws {
         for type in Feature.allStateTypes where type.moduleNames.contains(data.name) {
             let (commands, problems) = type.usableCommands(creating: data)
+            guard databases.keepsIndexes else {
+                if !commands.isEmpty || !problems.isEmpty {
+                    consumer.leaveOut("the search indexes and dictionaries, which only database 0 can have")
+                }
+                continue
+            }
             for problem in problems { try skip(problem, &consumer) }
             try consumer.add(definitions: commands.map { Request(words: $0) })
         }

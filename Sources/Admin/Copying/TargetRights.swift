@@ -14,13 +14,15 @@ struct TargetRights: Sendable {
 
     var areKeysRestricted: Bool { !restricted.isEmpty }
 
-    /// Throws unless the user may run RESTORE, and FLUSHALL if `flushing`.
-    init(on owners: [NodeAddress], _ access: Access, flushing: Bool) throws {
+    /// Throws unless the user may run RESTORE, and the command with which the copy flushes.
+    init(on owners: [NodeAddress], _ access: Access, _ options: CopyOptions) throws {
         self.owners = owners
         self.access = access
         let key = "\(UInt64.random(in: 0 ... .max))"
         for owner in owners {
-            if flushing { try require([["FLUSHALL", "NEVER"]], on: owner) }
+            if options.flushes {
+                try require([[options.databases.isWhole ? "FLUSHALL" : "FLUSHDB", "NEVER"]], on: owner)
+            }
             let requests: [Request] = [["RESTORE", key, 0, ""], ["DUMP", key]]
             let refusals = try refusals(of: requests, on: owner)
             // The refusal of a command names it, and that of a key does not.

@@ -14,6 +14,7 @@ struct ValueTrial {
     private let target: CopyTarget
     private let owners: [Survey.Node]
     private let ownerPlaces: [Int]
+    private let placement: Placement
     private let writer: KeyWriter
     /// The least limit of the primaries. A larger value has a check of its own.
     private let payloadByteLimit: Int
@@ -33,6 +34,7 @@ struct ValueTrial {
         self.target = target
         owners = target.survey.owners
         ownerPlaces = target.survey.ownerPlaces
+        placement = target.survey.placement
         writer = try KeyWriter(entry: target.cluster.entry, target.cluster.access)
         let limits = try owners.flatMap { try Connection(to: $0.address, target.cluster.access).payloadLimits() }
         payloadByteLimit = limits.map(\.byteCount).min() ?? .max
@@ -64,7 +66,7 @@ struct ValueTrial {
         for (place, reply) in zip(full, repeated) { replies[place] = reply }
         for case (let value, let error?) in zip(values, replies.map { $0[0].error }) {
             guard ![.badValue, .badPayload].contains(ErrorKind(error)) else {
-                let address = owners[ownerPlaces[value.key.slot]].address
+                let address = owners[ownerPlaces[value.key.slot(by: placement)]].address
                 throw AdminError("\(address) would refuse the keys, for example \(value.key): \(error)")
             }
             untried = (untried.count + 1, error)
@@ -73,12 +75,12 @@ struct ValueTrial {
 
     /// Its name begins like a real key, because the user may have rights only for such names.
     private mutating func probe(for key: Key) -> Key {
-        let owner = ownerPlaces[key.slot]
+        let owner = ownerPlaces[key.slot(by: placement)]
         if let known = probes[owner] { return known }
         var probe: Key
         repeat {
-            probe = Key(database: 0, name: key.name + "-apus-probe-\(UInt64.random(in: 0 ... .max))".utf8)
-        } while ownerPlaces[probe.slot] != owner
+            probe = Key(database: key.database, name: key.name + "-apus-probe-\(UInt64.random(in: 0 ... .max))".utf8)
+        } while ownerPlaces[probe.slot(by: placement)] != owner
         probes[owner] = probe
         return probe
     }
