@@ -135,3 +135,14 @@ def expected_contents(folder: Path, has_expiring_fields: bool) -> dict[str, str]
     """Returns what Valkey held after the same commands."""
     found: dict[str, str] = json.loads((folder / "contents.json").read_text())
     return {key: value for key, value in found.items() if has_expiring_fields or key != "0 b'fields'"}
+
+
+#: Files with the rule `single-shard-databases 8-9`, which is a record of format 2. Each has the options to open it.
+PLACEMENT = FIXTURES / "placement-2"
+PLACEMENT_FILES = {
+    "rdb": ("--appendonly", "no"),
+    "aof-with-change": ("--appendonly", "yes"),
+    "aof-with-command-base": ("--appendonly", "yes"),
+}
+#: The slot of the key "foo" in the databases of these files. Its value is the number of the database.
+PLACED_SLOTS = {0: 12182, 7: 12182, 8: 1032, 9: 9225}

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+import single_shard
 import stored
 import tool
 from fleets import SECRET
@@ -153,6 +154,39 @@ def test_an_earlier_backup_is_restored(start, release):
     assert [node.call("FCALL", "answer", 0) for node in nodes] == [42] * 3
 
 
+@pytest.mark.parametrize("name", stored.PLACEMENT_FILES)
+def test_an_earlier_file_places_its_keys_by_its_own_rule(start, workers, name):
+    options = ("--cluster-databases", 16, "--cluster-require-full-coverage", "no", *stored.PLACEMENT_FILES[name])
+    node = start("apus", *options, start=False, cluster=True, workers=workers)
+    shutil.copytree(stored.PLACEMENT / name, node.folder, dirs_exist_ok=True)
+
+    node.start()
+
+    wait_for(lambda: node.call("GET", "foo") == b"0", what="the node serves the slots of its keys")
+    assert node.call("CONFIG", "GET", "single-shard-databases")[1] == b"8-9"
+    with node.wire() as wire:
+        for database, slot in stored.PLACED_SLOTS.items():
+            replies = wire.pipeline([("SELECT", database), ("CLUSTER", "GETKEYSINSLOT", slot, 9), ("GET", "foo")])
+            assert replies == ["OK", [b"foo"], b"%d" % database]
+
+
+def test_a_log_names_format_2_while_it_has_a_rule(start):
+    options = ("--cluster-databases", 16, "--appendonly", "yes", "--aof-use-rdb-preamble", "no")
+    primary, _ = nodes = single_shard.connect([start("apus", *SECRET, *options, cluster=True) for _ in range(2)], 1)
+
+    def has_format_2(node):
+        wait_for(lambda: b"aof_rewrite_in_progress:0" in node.call("INFO"), what="the rewrite ends")
+        folder = node.folder / "appendonlydir"
+        names = re.findall(r"file (\S+) seq \d+ type [bi]", (folder / "appendonly.aof.manifest").read_text())
+        return any(b"\n#APUS 2\r\n" in (folder / name).read_bytes() for name in names)
+
+    for rule in "8", "":
+        assert primary.call("CONFIG", "SET", "single-shard-databases", rule) == "OK"
+        wait_for(lambda: all(map(has_format_2, nodes)))
+        primary.call("BGREWRITEAOF")
+        assert has_format_2(primary) == bool(rule)
+
+
 def test_the_program_and_its_files_name_the_version(start):
     node = start("apus", "--appendonly", "yes", "--aof-use-rdb-preamble", "no", cluster=True)
     node.add_slots(0, 16383)
@@ -178,14 +212,14 @@ def test_a_newer_append_only_file_is_refused_and_left_as_it_is(start, block_end)
     node.call("SET", "key", "value")
     node.stop()
     (part,) = node.folder.glob("appendonlydir/*.incr.aof")
-    newer = part.read_bytes().replace(b"#APUS 1 ", b"#APUS 2 ").replace(b"#]", block_end)
+    newer = part.read_bytes().replace(b"#APUS 1 ", b"#APUS 3 ").replace(b"#]", block_end)
     part.write_bytes(newer)
 
     assert node.launch().wait() == 1
-    assert "its format 2 is newer than 1" in node.log() and "--fix" not in node.log()
+    assert "its format 3 is newer than 2" in node.log() and "--fix" not in node.log()
     for goal in ["--fix"], ["--truncate-to-timestamp", "1"]:
         repair = subprocess.run([APUS[0], "check", "aof", *goal, part], input="y\n", capture_output=True, text=True)
-        assert repair.returncode == 1 and "its format 2 is newer than 1" in repair.stdout
+        assert repair.returncode == 1 and "its format 3 is newer than 2" in repair.stdout
     assert part.read_bytes() == newer
 
 

@@ -1,6 +1,7 @@
 """Lets the server in APUS_SERVER write one file of each format: write_fixtures.py NAME
 
 The files go to Tests/fixtures/NAME, and are never written again. Run this with a version that changes a format.
+A name such as placement-2 gives only the files with a rule for single-shard databases.
 """
 
 import json
@@ -14,7 +15,7 @@ import nodes
 import stored
 import tool
 import wire
-from fleets import Fleet
+from fleets import SECRET, Fleet
 
 CONFIGURATION = """# A comment that stays.
 maxmemory 100mb
@@ -141,6 +142,27 @@ def write_autopilot_files(target: Path, scratch: Path) -> None:
             member.kill()
 
 
+def write_placement(target: Path, scratch: Path) -> None:
+    """Writes the files of `stored.PLACEMENT_FILES`."""
+    options = [*SECRET, "--cluster-databases", 16, "--appendonly", "yes", "--aof-use-rdb-preamble", "no"]
+    node = nodes.ClusterNode("apus", scratch / "placement", *options, "--appendfsync", "always").start()
+    try:
+        node.add_slots(0, nodes.SLOTS - 1)
+        nodes.wait_for_cluster([node])
+        send(node, [("CONFIG", "SET", "single-shard-databases", "8-9")])
+        for database in stored.PLACED_SLOTS:
+            send(node, [("SELECT", database), ("SET", "foo", database)])
+        shutil.copytree(node.folder / "appendonlydir", target / "aof-with-change/appendonlydir")
+        send(node, [("SAVE",), ("BGREWRITEAOF",)])
+        wire.wait_for(lambda: b"aof_rewrite_in_progress:0" in node.call("INFO"), what="the rewrite ends")
+        node.stop()
+        shutil.copytree(node.folder / "appendonlydir", target / "aof-with-command-base/appendonlydir")
+        (target / "rdb").mkdir()
+        shutil.copy(node.folder / "dump.rdb", target / "rdb")
+    finally:
+        node.kill()
+
+
 WRITERS = [
     write_contents,
     write_dumps,
@@ -155,5 +177,5 @@ if __name__ == "__main__":
     folder = stored.FIXTURES / sys.argv[1]
     folder.mkdir()
     with tempfile.TemporaryDirectory() as temporary:
-        for write in WRITERS:
+        for write in [write_placement] if folder.name.startswith("placement-") else WRITERS:
             write(folder, Path(temporary))

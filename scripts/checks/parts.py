@@ -75,8 +75,12 @@ INSTALL = step("install", "install_packages", PYTEST)
 UPGRADES = [
     # This commit has the first file formats, and no autopilot.
     step("upgrade-ca323a81", "upgrade_from ca323a81 Tests/upgrade/test_upgrade.py", PYTEST),
-    step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade -k 'not with_gateway and not with_modules'", PYTEST),
-    step("upgrade-360c19c0", "upgrade_from 360c19c0 Tests/upgrade", PYTEST),
+    step(
+        "upgrade-6e390002",
+        "upgrade_from 6e390002 Tests/upgrade -k 'not with_gateway and not with_modules and not with_placement'",
+        PYTEST,
+    ),
+    step("upgrade-360c19c0", "upgrade_from 360c19c0 Tests/upgrade -k 'not with_placement'", PYTEST),
     step("upgrade-22fd6a3e", "upgrade_from 22fd6a3e Tests/upgrade", PYTEST),
 ]
 

@@ -48,6 +48,7 @@ public struct AOFBaseEncoder {
 
     /// Writes bytes that other servers ignore, as the argument of a PING.
     public mutating func write(record: Bytes) {
+        if PlacementRule(record: record) != nil { commands.write(comment: AOFFormat.ruleLine) }
         commands.begin("PING", argumentCount: 1)
         commands.write(record)
     }

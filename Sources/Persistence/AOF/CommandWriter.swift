@@ -24,13 +24,23 @@ struct CommandWriter {
 
     /// Begins a command. Exactly `argumentCount` arguments must follow.
     mutating func begin(_ name: String, argumentCount: Int) {
+        beginBlock()
+        bytes.append(arrayOf: argumentCount + 1)
+        write(name)
+    }
+
+    /// Call it only between two commands.
+    mutating func write(comment line: [UInt8]) {
+        beginBlock()
+        bytes += line
+    }
+
+    private mutating func beginBlock() {
         if blockByteCount == nil {
             if logOffset != nil { AOFBlock.begin.withBytes { output($0) } }
             if let line = formatLine.take() { bytes += line }
             blockByteCount = 0
         }
-        bytes.append(arrayOf: argumentCount + 1)
-        write(name)
     }
 
     mutating func write(_ argument: Bytes) {

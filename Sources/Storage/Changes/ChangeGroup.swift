@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusLink
+internal import ApusPersistence
 internal import ApusProtocol
 
 /// A sequence of changes, usually of one command or transaction. If they must be applied together, they are enclosed in
@@ -12,6 +13,8 @@ package struct ChangeGroup {
     private(set) var firstDatabase = 0
     /// The database that the commands have selected at the end.
     private(set) var lastDatabase = 0
+    /// Whether one of the commands is the record of a `PlacementRule`.
+    private(set) var hasRule = false
 
     private static let multi = command(["MULTI"])
     private static let exec = command(["EXEC"])
@@ -28,9 +31,13 @@ package struct ChangeGroup {
         effects.forEach(for: readers) { database, command in
             select(database)
             bytes.append(command)
+            hasRule = hasRule || AOFFormat.isRule(command)
         }
         if effects.areAtomic { bytes += Self.exec }
     }
+
+    /// Adds the line that the append-only file needs before a rule.
+    mutating func nameFormat() { if hasRule { bytes = AOFFormat.ruleLine + bytes } }
 
     func withChanges(_ body: (Changes) -> Void) {
         bytes.withBytes { body(Changes(bytes: $0, firstDatabase: firstDatabase, lastDatabase: lastDatabase)) }

@@ -204,13 +204,15 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     package func record(_ effects: Effects) {
         if isMovingSlots { host.recordForMigrations(effects) }
-        if let (database, bytes) = effects.singleCommand {
+        if let (database, bytes) = effects.singleCommand, !AOFFormat.isRule(bytes) {
             let change = Changes(bytes: bytes, firstDatabase: database, lastDatabase: database)
             return record(change, inFile: change)
         }
         let group = ChangeGroup(effects, for: .replicas)
-        guard !effects.areForAll else { return record(group) }
-        group.withChanges { changes in ChangeGroup(effects, for: .file).withChanges { record(changes, inFile: $0) } }
+        guard !effects.areForAll || group.hasRule else { return record(group) }
+        var saved = ChangeGroup(effects, for: .file)
+        saved.nameFormat()
+        group.withChanges { changes in saved.withChanges { record(changes, inFile: $0) } }
     }
 
     func record(_ group: ChangeGroup) { group.withChanges { record($0, inFile: $0) } }
