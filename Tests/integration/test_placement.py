@@ -54,6 +54,12 @@ class TestKeys:
         moved = f"MOVED {SLOTS[8]} 127.0.0.1:{cluster.primaries[0].port}"
         assert replies == ["OK", "OK", "OK", 0, "OK", moved, "OK", b"0"]
 
+    def test_clusterscan_finds_keys_with_any_hash_tag(self, cluster):
+        with cluster.primaries[0].wire() as wire:
+            cursor, _ = wire.pipeline([("SELECT", 8), ("SET", "{c}1", 1), ("CLUSTERSCAN", 0, "MATCH", "{c}*")])[-1]
+
+            assert wire.call("CLUSTERSCAN", cursor, "MATCH", "{c}*") == [b"0", [b"{c}1"]]
+
     @pytest.mark.parametrize("key", TAGS)
     def test_move_and_copy_change_the_slot(self, cluster, key):
         commands = [("RPUSH", key, "x"), ("MOVE", key, 8), ("SELECT", 8), ("COPY", key, key, "DB", 9), ("MOVE", key, 1)]

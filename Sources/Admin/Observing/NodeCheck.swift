@@ -116,8 +116,8 @@ struct NodeCheck {
         case .misplacedKeys:
             (
                 "refuses the keys of a database, because its data are from a time with other single-shard-databases.",
-                "Save this node's RDB file, empty that database with FLUSHDB on its ordinary port, and bring the keys back "
-                    + "from the file with `apus cluster restore`."
+                "Save this node's RDB file, send CLIENT CAPA databases, SELECT and FLUSHDB to its ordinary port, "
+                    + "and bring the keys back from the file with `apus cluster restore`."
             )
         case .outdatedPlacement:
             (

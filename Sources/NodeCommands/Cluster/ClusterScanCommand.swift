@@ -119,8 +119,10 @@ private struct Options {
     private(set) var slot: Int?
     private var pattern: Bytes?
     private var type: Bytes?
+    private let slotOfDatabase: Int?
 
     init(_ call: Call) throws(CommandError) {
+        slotOfDatabase = call.executor.placement.slot(ofDatabase: call.database)
         for index in stride(from: 2, to: call.arguments.count, by: 2) {
             guard index + 1 < call.arguments.count else { throw .syntax }
             let (word, value) = (call.arguments[index], call.arguments[index + 1])
@@ -148,7 +150,7 @@ private struct Options {
 
     /// The slots that may contain wanted keys.
     var slots: Range<Int> {
-        [slot, slotOfPattern].compactMap { $0 }.reduce(0..<slotCount) { $0.clamped(to: $1..<$1 + 1) }
+        [slot, slotOfDatabase ?? slotOfPattern].compactMap { $0 }.reduce(0..<slotCount) { $0.clamped(to: $1..<$1 + 1) }
     }
 
     func fits(_ entry: Entry) -> Bool {

@@ -76,7 +76,7 @@ enum MigrateCommand {
             keyCopies: keyCopies
         )
         if call.node.storage.logicalClock.isUsed, let map = call.executor.slotMap,
-            let slot = keyCopies.first?.key.withBytes(hashSlot),
+            let slot = keyCopies.first?.key.withBytes({ map.placement.slot(of: $0, in: call.database) }),
             map.migrationTarget(of: slot).flatMap(map.member)?.supports(.logicalClock) == true
         {
             transfer.clock = call.node.storage.logicalClock
