@@ -12,6 +12,18 @@ import Testing
 
         #expect(chosen == [0, 2, 1, 2, 0])
     }
+
+    @Test func `gives a large partition as many steps as its share of the keys`() {
+        var evictor = EvictionTurn(partitionCount: 3)
+
+        let chosen = (0..<8).map { _ in
+            let partition = evictor.nextPartition(preferring: nil)
+            evictor.note(keyCount: [10, 35, 11][partition], in: partition)
+            return partition
+        }
+
+        #expect(chosen == [0, 1, 2, 0, 1, 1, 1, 2])
+    }
 }
 
 @Suite struct `A memory allowance` {

@@ -27,7 +27,7 @@ public final class Cooler {
     private var fetcher: Fetcher?
     private var outcome = Outcome.enough
     private var exhausted = PartitionSet.none
-    private var nextPartition = 0
+    private lazy var turn = EvictionTurn(partitionCount: core.partitions.count)
     /// The most room since `exhausted` was last cleared for growth.
     private var greatestRoom = Int.min
     private var hasRoomOnDisk = false
@@ -141,10 +141,13 @@ public final class Cooler {
         let deadline = core.ticks.now() &+ core.ticks.ticks(microseconds: Self.sliceMicroseconds)
         var busy = PartitionSet.none
         repeat {
-            nextPartition = (nextPartition + 1) % core.partitions.count
+            let nextPartition = turn.nextPartition(preferring: nil)
             var progress: Freezer.Progress?
             _ = executor.tryWithPartitions(.only(nextPartition)) {
-                progress = executor.call.keyspace(ofSlot: nextPartition).freezer.relieve(into: store)
+                let keyspace = executor.call.keyspace(ofSlot: nextPartition)
+                progress = keyspace.freezer.relieve(into: store)
+                guard executor.placement != .spread else { return }
+                turn.note(keyCount: progress == .working ? keyspace.totalCount : 0, in: nextPartition)
             }
             switch progress {
             case nil: busy.insert(nextPartition)

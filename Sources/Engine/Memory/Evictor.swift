@@ -4,6 +4,7 @@
 
 internal import ApusCommands
 internal import ApusKeyspace
+internal import ApusProtocol
 
 /// Thread: the worker's.
 public final class Evictor {
@@ -54,7 +55,7 @@ public final class Evictor {
     private var mustReclaim: Bool { core.memory.room < 0 && mayReclaim }
 
     /// Frees removed values and evicts keys until the process is within its limit or the time is over. The partitions
-    /// take turns, because keys are spread evenly over them.
+    /// take turns.
     private func reclaim(until deadline: UInt64) -> Outcome {
         if executor.settings.hasColdValues, executor.cooler.makeRoom().makesRoom { return .waiting }
         guard mayReclaim else { return .enough }
@@ -83,6 +84,9 @@ public final class Evictor {
                     executor.publishMemory()
                     steps += 1
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
+                if executor.placement != .spread {
+                    turn.note(keyCount: hasFreed ? evictableCount(in: keyspace) : 0, in: partition)
+                }
             }
             guard mustReclaim else { break }
             // A slow script may keep the partition for a long time, and one of this worker cannot end meanwhile.
@@ -106,6 +110,14 @@ public final class Evictor {
         if room == .exhausted, executor.settings.hasColdValues, executor.cooler.makeRoom().makesRoom { return .waiting }
         core.memory.noteExceeded(room != .enough, at: executor.host.monotonicNanoseconds)
         return room
+    }
+
+    private func evictableCount(in keyspace: Keyspace) -> Int {
+        let isVolatileOnly = keyspace.evictionPolicy?.isVolatileOnly == true
+        return (0..<core.partitions.databaseCount).reduce(0) { sum, database in
+            let count = isVolatileOnly ? keyspace.volatileCount(in: database) : keyspace.count(in: database)
+            return count == 0 || keyspace.protectedDatabases.contains(database) ? sum : sum + count
+        }
     }
 
     private func reclaimStep(in keyspace: Keyspace) -> Bool {
