@@ -27,7 +27,8 @@ enum ClusterSlotCommands {
         syntax: "<key>"
     ) { call throws(CommandError) in
         try call.requireCluster()
-        call.reply.integer(call.executor.placement.slot(of: call.arguments[2], in: call.database))
+        let placement = call.executor.slotMap?.placement ?? call.executor.placement
+        call.reply.integer(placement.slot(of: call.arguments[2], in: call.database))
     }
 
     private static func listed(_ call: Call) throws(ClusterError) -> [Int] {

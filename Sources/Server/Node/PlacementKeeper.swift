@@ -20,10 +20,12 @@ package final class PlacementKeeper: Sendable {
     }
 
     private let state: Mutex<State>
+    /// That of the configuration at the start.
+    private let wanted: Placement
 
     init(_ configuration: Configuration) {
         let usable = DatabaseRanges([0...configuration.databaseCounts.usable - 1]).mask
-        let wanted = Placement(configuration.singleShardDatabases.mask.intersection(usable))
+        wanted = Placement(configuration.singleShardDatabases.mask.intersection(usable))
         state = Mutex(State(report: wanted == .spread ? .initial : .loading(wanted)))
     }
 
@@ -45,8 +47,10 @@ package final class PlacementKeeper: Sendable {
 
     private func nextReport(under map: SlotMap, _ executor: Executor) -> PlacementReport {
         let (own, present) = (executor.placementRule, report)
-        guard own == .initial, map.placementRule != .initial else { return .rule(own) }
-        guard case .loading(let wanted) = present else {
+        // After a reset, the node may found a new cluster.
+        if map.hasLeftCluster, !map.hasSlots, own == .initial, wanted != .spread { return .proposal(wanted) }
+        guard own == .initial, map.placementRule?.placement != .spread else { return .rule(own) }
+        guard case .loading = present else {
             return if case .rule = present { .rule(own) } else { present }
         }
         var next = present

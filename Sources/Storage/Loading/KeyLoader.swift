@@ -61,6 +61,8 @@ package final class KeyLoader {
             for state in storage.core.featureStates { state.load(cache: value) }
         case .fact(let name, _) where name.text == DumpHeader.apusVersion: hasRedisHistory = false
         case .fact(let name, _) where name.text == DumpHeader.redisHistory: hasRedisHistory = true
+        case .fact(let name, let value) where name.text == DumpHeader.placementVersion:
+            try place(by: PlacementRule(.spread, version: UInt32(value.text) ?? 0))
         case .end:
             try place(by: .initial)
             storage.mayReplicateRedis.store(hasRedisHistory, ordering: .relaxed)

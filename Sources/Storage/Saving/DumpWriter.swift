@@ -20,6 +20,8 @@ struct DumpHeader: Sendable {
     static let apusVersion = "apus-ver"
     /// The AUX field for `Storage.mayReplicateRedis`. It follows the version.
     static let redisHistory = "apus-redis-history"
+    /// The AUX field for the version of a rule that spreads all databases. Unlike a record, 1.2 ignores it.
+    static let placementVersion = "apus-placement-version"
 
     let facts: [(name: String, value: String)]
     let version: RDBVersion
@@ -58,6 +60,8 @@ struct DumpHeader: Sendable {
             ]
         }
         if !isBase { facts += storage.host.slotImports.map { (Self.slotImport, $0) } }
+        let rule = storage.core.partitions.placementCell.rule
+        if rule.placement == .spread, rule.version > 0 { facts.append((Self.placementVersion, "\(rule.version)")) }
         self.facts = facts + [("aof-base", isBase ? "1" : "0")]
         sizes = (0..<call.databaseCount).map { database in
             Sizes(
@@ -66,7 +70,6 @@ struct DumpHeader: Sendable {
             )
         }
         libraries = storage.core.scripts.librarySources
-        let rule = storage.core.partitions.placementCell.rule
         records = (rule.placement == .spread ? [] : [rule.record]) + storage.core.transactions.records.map(\.encoded)
         states = storage.core.featureStates.compactMap { state in state.save().map { (type(of: state), $0) } }
         version = reader.version(configuration, for: DumpContents(call))
