@@ -1,6 +1,7 @@
 """Each database of `single-shard-databases` has one slot, and otherwise behaves like any database of one server."""
 
 import itertools
+import time
 from functools import partial
 
 import pytest
@@ -53,6 +54,13 @@ class TestKeys:
 
         moved = f"MOVED {SLOTS[8]} 127.0.0.1:{cluster.primaries[0].port}"
         assert replies == ["OK", "OK", "OK", 0, "OK", moved, "OK", b"0"]
+
+    def test_a_multi_may_sort_in_a_spread_database(self, cluster):
+        connect(cluster, 0).pipeline([("RPUSH", "{b}", 1, 2), ("MSET", "w1", 9, "w2", 8)])
+
+        replies = connect(cluster, 8).pipeline(multi("SET a 1", "SELECT 0", "SORT {b} BY w*"))
+
+        assert replies[-1] == ["OK", "OK", [b"2", b"1"]]
 
     def test_clusterscan_finds_keys_with_any_hash_tag(self, cluster):
         with cluster.primaries[0].wire() as wire:
@@ -127,6 +135,8 @@ class TestMoves:
 
         assert has_all(wire) and len(wire.call("SCAN", 0, "COUNT", 1000)[1]) == 40
         assert wire.pipeline([("DBSIZE",), ("EVAL", "return #redis.call('KEYS', '*')", 0)]) == [40, 40]
+        assert wire.pipeline(multi("SPUBLISH key1 x", "GET key1"))[-1] == [0, b"key1"]
+        assert wire.pipeline([("RPUSH", "l", 1, 30), ("SORT", "l", "GET", "key*")])[-1] == [b"key1", b"key30"]
         assert wire.pipeline([("FLUSHDB",), ("EXISTS", *KEYS)]) == ["OK", 0]
         cluster.close_slot(TAG, 1)
 
@@ -194,3 +204,61 @@ def test_the_data_decide_after_a_restart_and_a_new_node_follows(start, workers):
     wait_for_value(40, partial(size, newcomer, 8))
     assert has_all(wire)
     cluster.connections.close()
+
+
+def lone_primary(start, workers):
+    node = start_member(start, f"--{NAME}", "8", workers=workers)
+    node.add_slots(0, 16383)
+    wait_for_cluster([node])
+    return node
+
+
+def call_in_8(node, *words):
+    with node.gateway.wire() as wire:
+        return wire.pipeline([("SELECT", 8), words])[1]
+
+
+def test_the_file_of_a_new_replica_does_not_decide_after_a_failover(start, workers):
+    primary, replica = lone_primary(start, workers), start_member(start, f"--{NAME}", "8", workers=workers)
+    wait_for_value("OK", lambda: primary.call("CONFIG", "SET", NAME, ""))
+    assert call_in_8(primary, "SET", "k", 1) == "OK"
+    primary.meet(replica)
+    wait_for_cluster([primary, replica])
+    replica.call("CLUSTER", "REPLICATE", primary.id)
+    replica.wait_for_link()
+
+    replica.call("CLUSTER", "FAILOVER", "TAKEOVER")
+    wait_for_value(b"slave", lambda: primary.call("ROLE")[0])
+
+    assert (rule(replica), call_in_8(replica, "GET", "k")) == ("", b"1")
+
+
+def test_an_older_rule_does_not_return_with_an_older_dump(start, workers):
+    cluster = Cluster([start_member(start, f"--{NAME}", "8", workers=workers) for _ in range(3)])
+    old, *others = cluster.nodes
+    assert call_in_8(old, "GET", "k") is None and old.call("SAVE") == "OK"
+    wait_for_value("OK", lambda: old.call("CONFIG", "SET", NAME, ""))
+    assert call_in_8(old, "MSET", "{c}", 1, "{a}", 1) == "OK"
+    assert [node.call("SAVE") for node in others] == ["OK", "OK"]
+
+    for node in cluster.nodes:
+        node.kill()
+    for node in cluster.nodes:
+        node.start()
+    wait_for_cluster(cluster.nodes)
+
+    wait_for_value("", partial(rule, old))
+    assert call_in_8(old, "EXISTS", "{c}", "{a}") == 2
+
+
+def test_the_idle_keys_of_a_database_are_evicted_before_fresh_ones(start, workers):
+    node = lone_primary(start, workers)
+    with node.gateway.wire() as wire:
+        wire.pipeline([("SELECT", 8), *(("SET", number, "x" * 4000) for number in range(4000)), ("SELECT", 0)])
+        time.sleep(2.1)
+        limit = node.client().info("memory")["used_memory"] + 1_000_000
+        node.call("CONFIG", "SET", "maxmemory", limit, "maxmemory-policy", "allkeys-lru")
+        for number in range(2000):
+            wire.call("SET", number, "x" * 4000)
+
+    assert size(node, 0) > 1000 and size(node, 8) < 3500

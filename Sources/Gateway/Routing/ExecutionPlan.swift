@@ -237,10 +237,14 @@ extension PlanningFacts {
     /// The same for a MULTI. One shard could not undo all commands beside a script, and has only a part of an index.
     fileprivate func expectsOtherShards(_ transaction: Transaction) -> Bool {
         let hasScripts = transaction.flags.contains(.runsScript)
+        let mayLeave =
+            databaseSlot != nil
+            && transaction.calls.contains { command, _ in command.traits.contains(.selectsDatabase) }
         return map.sendsScriptsAcrossShards
             && transaction.calls.contains { command, arguments in
                 command.traits.contains(.queriesAllShards) || expectsOtherShards(command, arguments)
                     || hasScripts && command.keys.isEmpty && !command.canBeUndone
+                    || mayLeave && command.reachesOtherSlots(arguments)
             }
     }
 }
@@ -256,7 +260,7 @@ extension Command {
 }
 
 extension Transaction {
-    fileprivate var calls: some Collection<(command: Command, arguments: Arguments)> {
+    var calls: some Collection<(command: Command, arguments: Arguments)> {
         queued.lazy.map { (command: $0.command, arguments: $0.arguments.arguments) }
     }
 }

@@ -135,6 +135,12 @@ final class RemoteRouter: SessionRouter {
             guard !(slot.map(map.servesHere) ?? map.ownsAllSlots) else { continue }
             return answer(command, with: Redirect(.splitSlot, slot: slot ?? 0))
         }
+        // The keys of a pattern may be on either node of an open slot.
+        if let slot = slots.first(where: { map.migrationTarget(of: $0) != nil }), map.sendsScriptsAcrossShards,
+            usesPatterns(command, arguments)
+        {
+            return answer(command, with: Redirect(.splitSlot, slot: slot))
+        }
 
         let watched = command.runsTransaction ? session.watchedKeys.map(placement.slot(of:)) : []
         if map.hasWaitingSlots, (slots + watched).contains(where: map.waitsForHandOver) { return .busy }
@@ -147,6 +153,13 @@ final class RemoteRouter: SessionRouter {
             let (slot, route) = shard.firstUnservedSlot(of: command, arguments, session, by: map)
         else { return .here }
         return answer(command, with: Redirect(route, slot: slot, map))
+    }
+
+    private func usesPatterns(_ command: Command, _ arguments: Arguments) -> Bool {
+        guard command.runsTransaction, let transaction = session.transaction else {
+            return command.reachesBeyondKeys(arguments)
+        }
+        return transaction.calls.contains { command, arguments in command.reachesBeyondKeys(arguments) }
     }
 
     private func place(_ command: Command, at cursor: PortableCursor, by map: SlotMap) -> CommandPlacement {

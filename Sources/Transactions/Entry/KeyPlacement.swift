@@ -120,10 +120,8 @@ struct KeyPlacement {
         command.command.forEachKey(in: arguments, selected: database, databaseCount: databaseCount) {
             position,
             database in
-            let slot = map.placement.slot(
-                of: arguments[position],
-                in: command.command.flags.contains(.pubsub) ? 0 : database
-            )
+            let database = command.command.flags.contains(.pubsub) ? 0 : database
+            let slot = map.placement.slot(of: arguments[position], in: database)
             guard let owner = map.owner(of: slot) else { return unowned = slot }
             var key = PlacedCommand.Key(position: position, database: database, slot: slot, owner: owner)
             if !hints.departures.isEmpty, let target = hints.departures[command.name(of: key)].flatMap(map.index) {

@@ -222,7 +222,7 @@ extension Participant {
             return .refused("ERR A script across shards cannot undo this command")
         }
         // A probe asks whether this node would take a write.
-        if !work.remoteStatements.isEmpty { try requirePrimary() }
+        if !call.subtransaction.checks.isEmpty { try requirePrimary() }
         switch shard.admit(work.part(adding: []), in: work.partitions, for: session, isOtherFull: false, confirm: {}) {
         case .run, .runUnlocked: break
         case .postpone(let reason): throw .wait(reason)
