@@ -62,12 +62,6 @@ class TestKeys:
 
         assert replies[-1] == ["OK", "OK", [b"2", b"1"]]
 
-    def test_clusterscan_finds_keys_with_any_hash_tag(self, cluster):
-        with cluster.primaries[0].wire() as wire:
-            cursor, _ = wire.pipeline([("SELECT", 8), ("SET", "{c}1", 1), ("CLUSTERSCAN", 0, "MATCH", "{c}*")])[-1]
-
-            assert wire.call("CLUSTERSCAN", cursor, "MATCH", "{c}*") == [b"0", [b"{c}1"]]
-
     @pytest.mark.parametrize("key", TAGS)
     def test_move_and_copy_change_the_slot(self, cluster, key):
         commands = [("RPUSH", key, "x"), ("MOVE", key, 8), ("SELECT", 8), ("COPY", key, key, "DB", 9), ("MOVE", key, 1)]
@@ -236,7 +230,7 @@ def test_the_file_of_a_new_replica_does_not_decide_after_a_failover(start, worke
 def test_an_older_rule_does_not_return_with_an_older_dump(start, workers):
     cluster = Cluster([start_member(start, f"--{NAME}", "8", workers=workers) for _ in range(3)])
     old, *others = cluster.nodes
-    assert call_in_8(old, "GET", "k") is None and old.call("SAVE") == "OK"
+    assert call_in_8(old, "EXISTS", "k") == 0 and old.call("SAVE") == "OK"
     wait_for_value("OK", lambda: old.call("CONFIG", "SET", NAME, ""))
     assert call_in_8(old, "MSET", "{c}", 1, "{a}", 1) == "OK"
     assert [node.call("SAVE") for node in others] == ["OK", "OK"]
@@ -262,3 +256,13 @@ def test_the_idle_keys_of_a_database_are_evicted_before_fresh_ones(start, worker
             wire.call("SET", number, "x" * 4000)
 
     assert size(node, 0) > 1000 and size(node, 8) < 3500
+
+
+def test_clusterscan_finds_keys_with_any_hash_tag(start, workers):
+    node = lone_primary(start, workers)
+    assert call_in_8(node, "SET", "{c}1", 1) == "OK"
+
+    with node.wire() as wire:
+        cursor, _ = wire.pipeline([("SELECT", 8), ("CLUSTERSCAN", 0, "MATCH", "{c}*")])[-1]
+
+        assert wire.call("CLUSTERSCAN", cursor, "MATCH", "{c}*") == [b"0", [b"{c}1"]]
