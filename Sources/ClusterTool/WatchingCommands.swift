@@ -133,10 +133,11 @@ extension ClusterStatus {
     /// None if the summary says all about the only database.
     private var databaseLines: [String] {
         guard databases.contains(where: { $0.number != 0 || $0.isProtected }) else { return [] }
-        let rows: [[String]] = databases.map {
-            ["\($0.number)", "\($0.keys)", $0.slot == nil ? "all" : $0.shard ?? "none", $0.isProtected ? "yes" : "no"]
+        let rows: [[String]] = databases.map { database in
+            let place: [String] = database.slot.map { ["\($0)", database.shard ?? "none"] } ?? ["all", "all"]
+            return ["\(database.number)", "\(database.keys)"] + place + [database.isProtected ? "yes" : "no"]
         }
-        return [""] + Figures.table([["DATABASE", "KEYS", "SHARD", "PROTECTED"]] + rows, numbers: 1...1)
+        return [""] + Figures.table([["DATABASE", "KEYS", "SLOT", "SHARD", "PROTECTED"]] + rows, numbers: 1...1)
     }
 }
 

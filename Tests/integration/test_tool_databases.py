@@ -214,7 +214,7 @@ def test_status_shows_each_database(cluster):
 
     rows = [line.split() for line in tool.run("status", node).stdout.splitlines()]
 
-    assert ["0", "0", "all", "no"] in rows and ["8", "40", first, "yes"] in rows
+    assert ["0", "0", "all", "all", "no"] in rows and ["8", "40", "1032", first, "yes"] in rows
     assert tool.status(node)["databases"] == [
         {"number": 0, "keys": 0, "isProtected": False},
         {"number": 1, "keys": 40, "isProtected": True},
