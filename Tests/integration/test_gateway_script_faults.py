@@ -46,6 +46,21 @@ def halfway(cluster, first=PUSHES, rest=LAST_PUSH):
         cluster.primaries[2].resume()
 
 
+@contextlib.contextmanager
+def looping(cluster, first=PUSHES):
+    """Holds a script in a loop. It keeps its locks there, which it would give up while it waits for a stopped shard."""
+    entry, mark = cluster.replica(2), uuid.uuid4()
+    wire = cluster.connect(entry)
+    cluster.configure("busy-reply-threshold", 60_000, "maxclients", 777)
+    loop = "while redis.call('INFO', 'clients'):find('maxclients:777') do end"
+    wire.send(command("EVAL", f"{first} redis.log(3, '{mark}') {loop} {LAST_PUSH}", 2, *KEYS[:2]))
+    entry.wait_for_log(str(mark))
+    try:
+        yield wire
+    finally:
+        entry.call("CONFIG", "SET", "maxclients", 778)
+
+
 def lists(cluster):
     wait_for_no_records(cluster)
     return cluster.connect(cluster.primaries[2]).pipeline([("LRANGE", key, 0, -1) for key in KEYS])
@@ -58,7 +73,7 @@ def digest(node):
 class TestIsolation:
     def test_a_reader_waits_and_other_keys_are_served(self, cluster):
         reader = cluster.connect(cluster.primaries[1])
-        with halfway(cluster, f"{PUSHES} redis.call('SET', '{{c}}draft', 1)") as wire:
+        with looping(cluster, f"{PUSHES} redis.call('SET', '{{c}}draft', 1)") as wire:
             reader.send(command("LRANGE", KEYS[1], 0, -1))
 
             assert reader.is_quiet()
@@ -69,7 +84,7 @@ class TestIsolation:
     def test_a_snapshot_and_a_replica_get_no_draft(self, cluster, start):
         owner, loader = cluster.primaries[1], start("apus", "--enable-debug-command", "yes", start=False)
         before = digest(owner)
-        with halfway(cluster) as wire:
+        with looping(cluster) as wire:
             assert not is_error(owner.call("BGSAVE"))
             wait_for(lambda: not owner.client().info("persistence")["rdb_bgsave_in_progress"])
             shutil.move(owner.folder / "dump.rdb", loader.folder)
@@ -81,7 +96,7 @@ class TestIsolation:
 
     def test_a_script_within_one_shard_waits_for_an_undeclared_key(self, cluster):
         other = cluster.connect(cluster.primaries[0])
-        with halfway(cluster) as wire:
+        with looping(cluster) as wire:
             other.send(command("EVAL", "return {redis.call('INCR', KEYS[1]), redis.call('LLEN', '{c}list')}", 1, "{g}"))
 
             assert other.is_quiet()
@@ -89,7 +104,7 @@ class TestIsolation:
 
     def test_a_locked_key_is_not_evicted(self, cluster):
         owner = cluster.primaries[1]
-        with halfway(cluster) as wire:
+        with looping(cluster) as wire:
             owner.call("CONFIG", "SET", "maxmemory-policy", "allkeys-random", "maxmemory", 1)
             wait_for(lambda: is_error(owner.call("SET", "{c}more", 1), "OOM"))
             owner.call("CONFIG", "SET", "maxmemory", 0)
