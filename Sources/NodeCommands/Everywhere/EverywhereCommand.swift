@@ -117,10 +117,11 @@ enum EverywhereCommand {
         }
     }
 
-    /// The owners of slots have committed a new placement, and all other members follow them.
+    /// The owners of slots have committed a new placement, and this node knows it. All other members follow them.
     @Sendable private static func writeOwners(of map: SlotMap, to reply: ReplyBuffer) {
         let owners = Set((0..<slotCount).compactMap(map.owner))
-        write(confirmed: map.members.filter { owners.contains($0.index) }.map(\.id), SharingReport(), to: reply)
+        let confirmed = map.members.filter { owners.contains($0.index) || $0.id == map.ownID }
+        write(confirmed: confirmed.map(\.id), SharingReport(), to: reply)
     }
 
     private static func write(confirmed: [NodeID], _ report: SharingReport, to reply: ReplyBuffer) {
