@@ -6,6 +6,7 @@ The first shard owns the tags {b} and {f}, the second {c} and {g}, and the third
 import contextlib
 import itertools
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
@@ -111,6 +112,21 @@ def multi(*calls: str | Sequence[object]) -> list[Sequence[object]]:
     return [("MULTI",), *(call.split() if isinstance(call, str) else call for call in calls), ("EXEC",)]
 
 
+#: A transaction does not get as far as its votes without its home if the entry node's slot map has just changed, or
+#: if a busy machine has held a script for so long that it begins again.
+HOLDING_TRIES = 8
+
+
+def gets_intent(node: Any) -> bool:
+    """Waits a moment for a transaction in the state `reserved`."""
+    deadline = time.monotonic() + 3
+    while not any(b"reserved" in each for each in node.call("CLUSTER", "TRANSACTIONS")):
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(0.005)
+    return True
+
+
 class Cluster:
     """The first three nodes begin as primaries. The others are their replicas, in turn."""
 
@@ -184,9 +200,16 @@ class Cluster:
         self.configure("cluster-node-timeout", 60_000)
         assert wire.call(*words) == [1, 1]
         try:
-            with self.between_calls(participant, lambda: wire.send(command(*words))):
-                home.pause()
-            wait_for(lambda: counter(participant, "reservations"), what="the participant has an intent")
+            for _ in range(HOLDING_TRIES):
+                with self.between_calls(participant, lambda: wire.send(command(*words))):
+                    home.pause()
+                if gets_intent(participant):
+                    break
+                home.resume()
+                assert wire.read() == [2, 2]
+                assert wire.pipeline([("DEL", "{b}", "{c}"), words]) == [2, [1, 1]]
+            else:
+                raise AssertionError("the participant gets no intent")
             yield
         finally:
             home.resume()

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from gateways import TAGS, Cluster, is_error, role
+from gateways import HOLDING_TRIES, TAGS, Cluster, gets_intent, is_error, role
 from wire import Closed, command, wait_for
 
 KEYS = tuple(f"{tag}list" for tag in TAGS)
@@ -81,19 +81,26 @@ class OpenTransaction:
 
     def stop_before_decision(self, before: Callable[[], object] = lambda: None) -> "OpenTransaction":
         """Afterwards the home is stopped, and the participants have intents."""
-        self.prepare()
-        before()
-        self._send_and_hold_home(self.home.pause)
-        self._wait_for_state(self.participant, "reserved")
-        return self
+        for _ in range(HOLDING_TRIES):
+            self.prepare()
+            before()
+            self._send_and_hold_home(self.home.pause)
+            if gets_intent(self.participant):
+                return self
+            self.home.resume()
+            self.reply()
+        raise AssertionError("the participant gets no intent")
 
     def stop_after_decision(self, before: Callable[[], object] = lambda: None) -> "OpenTransaction":
         """Afterwards the home has decided, and `participant` has paused its writes before it has finished."""
-        for _ in range(5):
+        for _ in range(HOLDING_TRIES):
             self.prepare()
             before()
             self._send_and_hold_home(partial(self.home.call, "CLIENT", "PAUSE", 60_000, "WRITE"))
-            self._wait_for_state(self.participant, "reserved")
+            if not gets_intent(self.participant):
+                self.home.call("CLIENT", "UNPAUSE")
+                self.reply()
+                continue
             assert self.participant.call("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
             assert self.home.call("CLIENT", "UNPAUSE") == "OK"
             deadline = time.monotonic() + 3
@@ -143,9 +150,6 @@ class OpenTransaction:
         else:
             with self.cluster.between_calls(self.participant, self.send):
                 hold()
-
-    def _wait_for_state(self, node: Any, state: str) -> None:
-        wait_for(lambda: state in states(node), 20, 0.005, f"{node} has a transaction in the state {state}")
 
 
 class Bank:

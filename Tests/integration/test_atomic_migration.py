@@ -103,6 +103,7 @@ class TestUnderLoad:
         reader.close()
         assert sum(node.call("DBSIZE") for node in nodes) == len(expected)
 
+    @pytest.mark.alone
     def test_writes_are_paused_for_a_moment_only(self, three):
         load = Load(three[0])
         wait_for(lambda: load.rounds or load.error, 60, what="the load has started")
