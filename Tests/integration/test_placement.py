@@ -55,6 +55,12 @@ class TestKeys:
         moved = f"MOVED {SLOTS[8]} 127.0.0.1:{cluster.primaries[0].port}"
         assert replies == ["OK", "OK", "OK", 0, "OK", moved, "OK", b"0"]
 
+    def test_a_watch_holds_for_a_long_script_before_a_select(self, cluster):
+        source = "for i = 1, 50 do local n = redis.call('INCR', KEYS[1]) end return 1"
+        commands = [("WATCH", "s"), ("MULTI",), ("EVAL", source, 1, "n"), ("SELECT", 0), ("INCR", "{b}"), ("EXEC",)]
+
+        assert connect(cluster, 3).pipeline(commands)[-1] == [1, "OK", 1]
+
     def test_a_multi_may_sort_in_a_spread_database(self, cluster):
         connect(cluster, 0).pipeline([("RPUSH", "{b}", 1, 2), ("MSET", "w1", 9, "w2", 8)])
 

@@ -37,6 +37,8 @@ public struct TransactionRequest {
         mayReturnToShard =
             flags.contains(.runsScript)
             && commands.allSatisfy { $0.command.canBeUndone && !$0.command.usesWholeKeyspace($0.words.arguments) }
+            // In another database, a declared key may lie on another shard.
+            && !commands.contains { $0.command.traits.contains(.selectsDatabase) || $0.command.usesOtherDatabases }
     }
 }
 
