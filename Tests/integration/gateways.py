@@ -189,16 +189,18 @@ class Cluster:
             owner.call("CLIENT", "UNPAUSE")
 
     @contextlib.contextmanager
-    def undecided(self, wire: Any) -> Iterator[None]:
+    def undecided(self, wire: Any) -> Iterator[int]:
         """Increments {b} and {c} twice in a script, and stops the home before the second decision.
 
         The last reply can be read afterwards. The first run tells the entry node the home's generation.
+        Yields the number of transactions that it has sent.
         """
         home, participant, _ = self.primaries
         source = "local b = redis.call('INCR', KEYS[1]) redis.call('ECHO', '') return {b, redis.call('INCR', KEYS[2])}"
         words = ("EVAL", source, 2, "{b}", "{c}")
         self.configure("cluster-node-timeout", 60_000)
         assert wire.call(*words) == [1, 1]
+        count = 2
         try:
             for _ in range(HOLDING_TRIES):
                 with self.between_calls(participant, lambda: wire.send(command(*words))):
@@ -208,9 +210,10 @@ class Cluster:
                 home.resume()
                 assert wire.read() == [2, 2]
                 assert wire.pipeline([("DEL", "{b}", "{c}"), words]) == [2, [1, 1]]
+                count += 3
             else:
                 raise AssertionError("the participant gets no intent")
-            yield
+            yield count
         finally:
             home.resume()
 

@@ -454,7 +454,7 @@ class TestObservation:
         wire, before = cluster.connect(entry), counter(entry, "transactions")
         wait_for_value([[]] * 3, lambda: [transactions(node) for node in cluster.primaries])
 
-        with cluster.undecided(wire):
+        with cluster.undecided(wire) as count:
             (found,) = wait_for(lambda: [each for each in transactions(participant) if each["age"] >= 100])
             info = fields(participant.call("INFO", "gateway"))
             assert len(participant.gateway.call("CLUSTER", "TRANSACTIONS")) == 1
@@ -462,7 +462,7 @@ class TestObservation:
         assert (found["state"], found["keys"], found["slots"]) == (b"reserved", 1, b"7365")
         assert found["id"] and found["waits-for"]
         assert info["gateway_reservations"] == "1" and int(info["gateway_oldest_transaction_ms"]) >= 100
-        assert wire.read() == [2, 2] and counter(entry, "transactions") == before + 2
+        assert wire.read() == [2, 2] and counter(entry, "transactions") == before + count
         wait_for_value([[]] * 6, lambda: [transactions(node) for node in cluster.nodes])
         for name in "reservations", "decisions", "oldest_transaction_ms", "commands_awaiting_reservations":
             assert [counter(node, name) for node in cluster.nodes] == [0] * 6, name
@@ -477,11 +477,11 @@ class TestObservation:
             return {name: float(value) for name, value in found}
 
         with cluster.nodes[2].gateway.wire() as wire:
-            with cluster.undecided(wire):
+            with cluster.undecided(wire) as count:
                 wait_for(lambda: 0 < metrics(webs[1])["oldest_transaction_seconds"] < 20)
                 assert metrics(webs[1])["reservations"] == 1
             wire.read()
 
-        assert metrics(webs[2])["transactions_total"] == 2
+        assert metrics(webs[2])["transactions_total"] == count
         names = {"transaction_retries_total", "decisions", "commands_awaiting_reservations"}
         assert names | {"recovered_transactions_total"} <= set(metrics(webs[0]))
