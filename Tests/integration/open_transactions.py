@@ -47,7 +47,9 @@ def replace_primary(cluster: Cluster, shard: int) -> None:
 class OpenTransaction:
     """`form` is "MULTI", which runs at each shard, or "script", which runs on the entry node."""
 
-    def __init__(self, cluster: Cluster, form: str, keys: Sequence[str] = KEYS, last: Sequence[object] = ()) -> None:
+    def __init__(
+        self, cluster: Cluster, form: str, keys: Sequence[str] = KEYS, last: Sequence[object] = (), source: str = SCRIPT
+    ) -> None:
         """`last` is a further command of the MULTI."""
         self.cluster, self.keys = cluster, keys
         self.home, self.participant = cluster.primaries[:2]
@@ -55,7 +57,7 @@ class OpenTransaction:
         shard = 0 if form == "MULTI" else 2
         self.entry = cluster.replica(shard) if len(cluster.nodes) > 3 else cluster.primaries[shard]
         self.is_decided = False
-        self._commands: list[Sequence[object]] = [("EVAL", SCRIPT, len(keys), *keys)]
+        self._commands: list[Sequence[object]] = [("EVAL", source, len(keys), *keys)]
         if form == "MULTI":
             self._commands = [("MULTI",), *(("RPUSH", key, "new") for key in keys), *filter(None, [last]), ("EXEC",)]
         self._wire = cluster.connect(self.entry)

@@ -5,7 +5,17 @@ import time
 import pytest
 
 from gateways import Repeater, SharedCluster, is_error, slot_of
-from open_transactions import KEYS, NEW, OLD, Bank, OpenTransaction, replace_primary, states, wait_for_replica
+from open_transactions import (
+    COMMITTED,
+    KEYS,
+    NEW,
+    OLD,
+    Bank,
+    OpenTransaction,
+    replace_primary,
+    states,
+    wait_for_replica,
+)
 from wire import command, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
@@ -218,3 +228,15 @@ class TestRemovedKeys:
             assert flusher.read() == "OK"
 
         assert (reply, transaction.lists()) in [([2, 2, 2], [NEW, [], NEW]), ([2, 1, 2], [NEW, [b"new"], NEW])]
+
+
+def test_a_script_gets_no_normal_reply_before_its_messages_are_sent(cluster):
+    source = """redis.call('RPUSH', KEYS[1], 'new') redis.call('ECHO', '')
+        redis.call('RPUSH', KEYS[2], 'new') redis.call('PUBLISH', 'news', 1) return {}"""
+    cluster.configure("gateway-timeout", 4000)
+    transaction = OpenTransaction(cluster, "script", KEYS[:2], source=source).stop_after_decision()
+
+    assert is_error(reply := transaction.reply(), COMMITTED), reply
+
+    transaction.go_on()
+    assert transaction.lists() == [NEW] * 2

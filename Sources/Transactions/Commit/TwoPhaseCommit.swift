@@ -50,6 +50,8 @@ struct Commitment {
     var nodes: [NodeID] = []
     /// Why a participant has not confirmed at once.
     var problem: String?
+    /// The participants that are left to `Recovery`.
+    var unconfirmed: [NodeID] = []
 }
 
 /// Has no I/O and no clock of its own.
@@ -219,7 +221,8 @@ struct TwoPhaseCommit<Subject: Proposal> {
             homeReplies: homeReplies,
             participantReplies: committing.replies,
             nodes: [home] + (isDone ? committing.nodes : roles.participants),
-            problem: committing.problem ?? (isDone ? nil : "a shard is paused")
+            problem: committing.problem ?? (isDone ? nil : "a shard is paused"),
+            unconfirmed: isDone ? [] : roles.participants.filter { !committing.nodes.contains($0) }
         )
     }
 

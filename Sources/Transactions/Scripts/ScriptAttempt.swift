@@ -132,7 +132,7 @@ final class ScriptAttempt: Attempt {
         try batcher.completeCalls()
         try requireFreshTime()
         task.endTurn()
-        let writtenNodes = try commitEffects()
+        let commitment = try commitEffects()
         task.deadline = channel.transport.now + state.context.patienceMilliseconds
         for (index, call) in deferred {
             output.clear()
@@ -146,18 +146,23 @@ final class ScriptAttempt: Attempt {
             }
             replies[index] = output.unsent.array
         }
+        // After a normal reply, the client's next messages would overtake those that still wait.
+        if channel.shards.contains(where: { $0.hasMessages && commitment.unconfirmed.contains($0.node) }) {
+            return .repliesLost(reason: "its messages wait for their shard", database: database)
+        }
+        let writtenNodes = channel.shards.contains(where: \.hasChanges) ? commitment.nodes : []
         return .done(database: database, writtenNodes: writtenNodes, hasEmptiedIndexes: hasEmptiedIndexes)
     }
 
-    /// Returns the nodes that have changed keys. A participant that has not confirmed keeps its keys locked until
-    /// `Recovery` has committed it, so the replies are true.
-    private func commitEffects() throws(AttemptFailure) -> [NodeID] {
+    /// A participant that has not confirmed keeps its keys locked until `Recovery` has committed it, so the replies are
+    /// true.
+    private func commitEffects() throws(AttemptFailure) -> Commitment {
         try channel.requireScriptSupport()
         let proposal = ScriptProposal(channel)
         commit = TwoPhaseCommit(proposal, state.context, channel.transport, until: task.deadline)
         try task.beginWait(.command)
         while true {
-            if let commitment = try commit?.advance() { return proposal.writes ? commitment.nodes : [] }
+            if let commitment = try commit?.advance() { return commitment }
             do { try task.suspendWithoutLimit() } catch {
                 commit?.cancel()
                 throw error
