@@ -65,6 +65,8 @@ public struct Conditions: Sendable {
     var activeGuardCount = 0
     /// The number of decisions about the cluster that depend on the present keys. Until they are made, writes wait.
     public var decisionCount = 0
+    /// Whether writes wait for the replicas of a new primary, which its write quorum needs.
+    public var awaitsReplicas = false
     /// Nil if writes are allowed.
     public var writeRefusal: WriteRefusal?
     /// Whether this node copies the data of a primary.
@@ -112,6 +114,7 @@ extension Conditions {
         (conditions.slotMap, conditions.pauses, conditions.decisionCount) = (nil, [:], 0)
         (conditions.writeRefusal, conditions.isReadOnly, conditions.isStale) = (nil, false, false)
         (conditions.isLoading, conditions.isStaging, conditions.slowScripts) = (false, false, [])
+        conditions.awaitsReplicas = false
         return conditions
     }
 }

@@ -96,6 +96,38 @@ def test_replies_wait_until_a_replica_has_the_change(shard):
         shard.replicas[1].resume()
 
 
+@pytest.fixture
+def promoted(start, workers):
+    """A server that has just left its primary, and that primary."""
+    former = start("apus", *OPTIONS)
+    node = start("apus", *OPTIONS, "--replicaof", *former.address, workers=workers)
+    node.wait_for_link()
+    assert node.call("REPLICAOF", "NO", "ONE") == "OK"
+    return node, former
+
+
+@pytest.mark.parametrize("write", [("INCR", "a"), ("EVAL", "return redis.call('INCR', KEYS[1])", 1, "a")])
+def test_writes_wait_for_the_replicas_of_a_new_primary(promoted, write):
+    node, former = promoted
+    time.sleep(0.2)  # The node counts its replicas ten times a second.
+    with node.wire() as writer:
+        writer.send(command(*write))
+
+        assert former.call("REPLICAOF", *node.address) == "OK"
+
+        assert writer.read() == 1
+    assert former.call("GET", "a") == b"1"
+
+
+def test_a_new_primary_that_gets_no_replica_refuses_the_waiting_writes(promoted):
+    node, _ = promoted
+
+    assert node.call("SET", "a", 1).startswith("NOREPLICAS ")
+
+    assert node.call("CONFIG", "SET", "replica-write-quorum", 0) == "OK"
+    assert node.call("EXISTS", "a") == 0
+
+
 def test_a_client_learns_that_a_change_may_be_lost(shard):
     with shard.primary.wire() as writer:
         for replica in shard.replicas:

@@ -63,7 +63,7 @@ struct ConditionView {
         // A paused replica also delays the commands of its primary.
         pauses = (origin.isPrimary ? current : conditions).pauses.compactMap { $0 == .gateway ? nil : $1 }
         gatewayPause = conditions.pauses[.gateway]
-        awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted
+        awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted || conditions.awaitsReplicas
         writeRefusal = conditions.writeRefusal
         primaryAddress = isClusterEnabled ? nil : conditions.primaryAddress
         (loadingDelayEnd, keepsOldData) = (conditions.loadingDelayEnd, conditions.keepsOldData)

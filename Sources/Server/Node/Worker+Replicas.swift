@@ -131,8 +131,9 @@ extension Worker {
                 .online, offset, syncedOffset, now
             )
         }
-        // With `min-replicas-to-write`, writes may be possible again.
-        if core.conditions.current.writeRefusal == .tooFewReplicas {
+        // With `min-replicas-to-write` or a write quorum, writes may be possible again.
+        let conditions = core.conditions.current
+        if conditions.writeRefusal == .tooFewReplicas || conditions.awaitsReplicas {
             node.replication.updateWriteRefusal(configuration)
         }
         node.storage.confirmationWaits.answer(now: now)

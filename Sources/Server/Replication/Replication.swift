@@ -76,7 +76,12 @@ package final class Replication: Sendable {
         var status = PrimaryLinkStatus()
         var lastPing: Int64 = 0
         var failover: PlannedFailover?
+        /// Until this steady time after a promotion, writes wait for the replicas.
+        var replicaWaitEnd: Int64 = 0
     }
+
+    /// A replica tries to connect once a second, so this allows for a first attempt that comes too early.
+    private static let replicaWaitMilliseconds: Int64 = 2000
 
     let storage: Storage
     let encryption: Encryption
@@ -284,11 +289,16 @@ package final class Replication: Sendable {
         }
     }
 
-    /// Refuses writes while the disk fails, and while a primary has too few replicas.
+    /// Refuses writes while the disk fails, and while a primary has too few replicas. Just after a promotion, writes
+    /// wait for the write quorum instead, because clients do not retry after NOREPLICAS.
     func updateWriteRefusal(_ configuration: Configuration) {
-        let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: Clock.steadyMilliseconds())
-        let refusal = storage.writeRefusal(configuration) ?? (hasReplicas ? nil : .tooFewReplicas)
-        if core.conditions.current.writeRefusal != refusal { core.conditions.change { $0.writeRefusal = refusal } }
+        let now = Clock.steadyMilliseconds()
+        let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: now)
+        let waits = !hasReplicas && configuration.replicaWriteQuorum > 0 && now < state.withLock { $0.replicaWaitEnd }
+        let refusal = storage.writeRefusal(configuration) ?? (hasReplicas || waits ? nil : .tooFewReplicas)
+        let present = core.conditions.current
+        guard (present.writeRefusal, present.awaitsReplicas) != (refusal, waits) else { return }
+        core.conditions.change { ($0.writeRefusal, $0.awaitsReplicas) = (refusal, waits) }
     }
 
     /// Whether writes are possible (`min-replicas-to-write`, `replica-write-quorum`).
@@ -327,6 +337,7 @@ package final class Replication: Sendable {
             defer { (state.primary, state.link, state.status) = (primary, link, PrimaryLinkStatus()) }
             // After a promotion, the other replicas get the whole `repl-backlog-ttl` to connect.
             if state.aloneSince != nil { state.aloneSince = Clock.steadyMilliseconds() }
+            if state.link != nil { state.replicaWaitEnd = Clock.steadyMilliseconds() + Self.replicaWaitMilliseconds }
             return state.link
         }
         if !executor.core.isClusterEnabled {
@@ -347,6 +358,7 @@ package final class Replication: Sendable {
             if conditions.keepsOldData { conditions.loadingDelayEnd = now + 1000 }
         }
         updateRole(storage.configuration.current)
+        updateWriteRefusal(storage.configuration.current)
         executor.learnConditions()
         executor.applyExpiryMode()
         host.roleDidChange(isReplica: primary != nil, executor)
