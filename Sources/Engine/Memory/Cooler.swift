@@ -207,8 +207,9 @@ public final class Cooler {
     public func makeRoom() -> Outcome {
         let wanted = core.memory.coolingReserve + demand.byteCount
         guard core.memory.roomBeforeCooling < wanted, let store else { return note(.enough) }
+        let isLoading = !executor.obstacles.isDisjoint(with: [.loading, .staging])
         // Data that are loaded or replicated cannot be refused.
-        store.usesSlack = core.memory.room == .max || !executor.obstacles.isDisjoint(with: [.loading, .staging])
+        store.usesSlack = core.memory.room == .max || isLoading
         if exchange(&hasRoomOnDisk, with: store.hasRoomOnDisk) != hasRoomOnDisk { swap(&exhausted, &otherExhausted) }
         guard store.packs || hasRoomOnDisk else { return note(.exhausted) }
         // New values may have arrived in any partition.
@@ -231,6 +232,8 @@ public final class Cooler {
                 let usedBytes = keyspace.usedBytes
                 progress = keyspace.freezer.relieve(into: store)
                 savedBytes = usedBytes - keyspace.usedBytes
+                // A file fills one partition after the other, faster than maintenance returns the pages of the rest.
+                if isLoading, savedBytes > 0 { _ = keyspace.releaseMemory(budget: 1 + savedBytes / (16 << 10)) }
                 guard executor.placement != .spread else { return }
                 turn.note(keyCount: progress == .working ? keyspace.totalCount : 0, in: nextPartition)
             }

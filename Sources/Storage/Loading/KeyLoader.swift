@@ -28,6 +28,8 @@ package final class KeyLoader {
     private let isStaged: Bool
     private let backlogByteCount: Int
     private var batches: [Batch]
+    /// The part of the file in which the keys of all batches lie.
+    private var window = 0..<0
     private var delayedKeyCount = 0
     private var hasRedisHistory = true
     private var hasPlacement = false
@@ -38,6 +40,8 @@ package final class KeyLoader {
 
     /// A batch is passed on when it reaches this size. It is small, so that workers can serve clients in between.
     private static let batchByteCount = 64 << 10
+    /// A waiting key keeps its whole block of the file in memory, so no batch waits for more of the file than this.
+    private static let windowByteCount = 2 << 20
     /// The estimated overhead of each key in a batch.
     private static let keyByteCount = 64
 
@@ -171,10 +175,16 @@ package final class KeyLoader {
         let partition =
             partitions.count == 1
             ? 0 : partitions.partition(ofSlot: key.withName { partitions.key($0, in: database).slot })
+        if !window.contains(key.offset) {
+            try passAll()
+            window = key.offset..<key.offset + Self.windowByteCount
+        }
         batches[partition].keys.append(key)
         batches[partition].byteCount += key.byteCount + Self.keyByteCount
         if batches[partition].byteCount >= Self.batchByteCount { try pass(partition) }
     }
+
+    private func passAll() throws(RDBFileError) { for partition in batches.indices { try pass(partition) } }
 
     private func pass(_ partition: Int) throws(RDBFileError) {
         let keys = batches[partition].keys
@@ -188,7 +198,7 @@ package final class KeyLoader {
 
     /// Waits until all keys are stored.
     func finish() throws(RDBFileError) {
-        for partition in batches.indices { try pass(partition) }
+        try passAll()
         try tasks.finish()
     }
 
