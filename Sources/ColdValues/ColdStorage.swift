@@ -97,6 +97,7 @@ package final class ColdStorage: ColdStore {
     package var packs: Bool { compresses.load(ordering: .relaxed) }
     package var hasTier: Bool { tier != nil }
     package var hasRoomOnDisk: Bool { tier?.hasRoom ?? false }
+    package var hasRoomForCopy: Bool { tier?.isHalfEmpty ?? true }
     package var usesSlack: Bool {
         get { tier?.usesSlack.load(ordering: .relaxed) ?? false }
         set { tier?.usesSlack.store(newValue, ordering: .relaxed) }

@@ -11,8 +11,8 @@ import pytest
 import tool
 from archives import Archive
 from gateways import fields, is_error
-from nodes import APUS
-from wire import command, wait_for
+from nodes import APUS, wait_for_cluster
+from wire import command, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 MB = 1 << 20
@@ -158,3 +158,32 @@ def test_a_save_under_changes_of_large_values_costs_no_key(start, words, size):
     assert not any(map(is_error, replies))
     assert (figure(node, "evicted_keys"), node.call("DBSIZE")) == (0, 3 * LIMIT // size)
     assert fields(node.call("INFO"))["rdb_last_bgsave_status"] == "ok"
+
+
+def test_many_partitions_need_little_more_memory_to_load_than_one(start):
+    """A cluster's file has the keys of one partition after the other, so each leaves a batch that is not full."""
+    [node] = tool.form(start, 1, *TIER, "--io-threads", 4)
+    empty = peak(node.restart().process)
+    wait_for_cluster([node])
+    keys = fill(node, 20_000, 4000)
+    node.save()
+
+    node.restart()
+
+    wait_for_value(len(keys), lambda: node.call("DBSIZE"), 60)
+    assert peak(node.process) - empty < 2 * LIMIT
+
+
+@pytest.mark.parametrize(("tier_size", "keeps_old_data"), [("100mb", False), ("250mb", True)])
+def test_a_full_copy_stays_within_the_memory_of_a_replica(start, workers, tier_size, keeps_old_data):
+    primary = start("apus", "--repl-diskless-sync-delay", 0, "--rdbcompression", "no")
+    replica = start("apus", *TIER, "--tier-size", tier_size, workers=workers)
+    assert len(fill(primary, 2000, 45_000)) == len(fill(replica, 2000, 45_000)) == 2000
+    before = peak(replica.process)
+
+    replica.call("REPLICAOF", *primary.address)
+
+    replica.wait_for_link(60)
+    assert replica.call("DBSIZE") == 2000 and replica.call("GET", "k0") == primary.call("GET", "k0")
+    assert ("The tier is too small" not in replica.log()) == keeps_old_data
+    assert peak(replica.process) - before < 1.5 * LIMIT

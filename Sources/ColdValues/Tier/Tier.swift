@@ -56,6 +56,7 @@ final class Tier: Sendable {
     var byteLimit: Int { state.withLock { limit($0) } }
     /// The live bytes at which the tier is full.
     var fullBytes: Int { state.withLock { mark($0) } }
+    var isHalfEmpty: Bool { liveBytes <= fullBytes / 2 }
     var failure: String? { state.withLock { $0.failure } }
     var bufferBytes: Int {
         state.withLock { $0.unwrittenSpace + ($0.open == nil ? 0 : $0.capacity) }

@@ -24,6 +24,8 @@ struct IncomingSnapshot {
         }
     }
 
+    func keepAlive() { download.keepAlive() }
+
     /// Loads the keys while they arrive.
     ///
     /// - Parameter isStaged: whether they are stored beside the present data.

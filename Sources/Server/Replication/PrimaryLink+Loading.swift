@@ -24,7 +24,7 @@ extension PrimaryLink {
         if !isLoaded {
             let needsFile = mode == .withoutFileIfEmpty ? try !describeData().isEmpty : mode != .withoutFile
             if needsFile { file = try snapshot.store() }
-            try loadAfterRemoval(snapshot, storedIn: file)
+            try loadAfterRemoval(snapshot, storedIn: file, lacksRoom: mode == .besideOldData)
         }
         if let file { snapshot.keep(file) }  // Clients need not wait for the sync.
         // After a promotion, `keep` may have replaced a newer file.
@@ -58,7 +58,7 @@ extension PrimaryLink {
 
     // MARK: Removing the old data first
 
-    private func loadAfterRemoval(_ snapshot: IncomingSnapshot, storedIn file: ReplacementFile?)
+    private func loadAfterRemoval(_ snapshot: IncomingSnapshot, storedIn file: ReplacementFile?, lacksRoom: Bool)
         throws(LinkError)
     {
         logLoading()
@@ -68,6 +68,7 @@ extension PrimaryLink {
         try replaceData { [self] in removeData($0) }
         defer { storage.endLoading() }
         do throws(LinkError) {
+            while lacksRoom, try freeRemovedValues() { snapshot.keepAlive() }
             if let file { try snapshot.load(file) } else { try snapshot.load(isStaged: false) }
         } catch {
             // Clients must not see a part of the data.
@@ -76,6 +77,16 @@ extension PrimaryLink {
             }
             throw error
         }
+    }
+
+    /// Does a slice of a lazy flush, which the loading could otherwise overtake. Returns whether more is left.
+    private func freeRemovedValues() throws(LinkError) -> Bool {
+        let hasMore = Mutex(false)
+        try whenAllValuesAreHere { executor in
+            let isUnfinished = executor.call.keyspaces.contains { $0.collectGarbage(budget: 10_000) }
+            hasMore.withLock { $0 = isUnfinished }
+        }
+        return hasMore.withLock { $0 }
     }
 
     /// Makes sure that this node does not replace its primary while it has only a part of the data.
@@ -100,7 +111,7 @@ extension PrimaryLink {
     /// Loads the snapshot beside the old data, and exchanges both in one step. If anything fails before, the old data and their
     /// history stay. So this node can replace its primary meanwhile, as if only the connection were broken.
     ///
-    /// - Returns: false, before anything is read, if the memory is too small for both.
+    /// - Returns: false, before anything is read, if the memory or the tier is too small for both.
     private func loadBesideOldData(
         _ snapshot: IncomingSnapshot,
         _ configuration: Configuration,
@@ -111,6 +122,11 @@ extension PrimaryLink {
         // The new data probably need as much memory as the old ones.
         guard old.byteCount <= SystemMemory.availableByteCount else {
             log.warning("The memory is too small for the old and the new data. The old data are removed first")
+            return false
+        }
+        // Values that find no room in the tier would stay in memory, and could be many times `maxmemory`.
+        guard replication.host.hasTierRoomForCopy else {
+            log.warning("The tier is too small for the old and the new data. The old data are removed first")
             return false
         }
         let isUseful = continuesHistory || old.isUseful && configuration.compatibleVersion != .redis70

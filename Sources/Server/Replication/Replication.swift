@@ -37,6 +37,8 @@ package struct PrimaryLinkStatus: Sendable {
 
 /// The functions that `Replication` needs from the rest of the node. Those with an executor run on its worker.
 protocol ReplicationHost: AnyObject, Sendable {
+    /// Whether the tier, if there is one, could hold its values twice.
+    var hasTierRoomForCopy: Bool { get }
     /// Takes over the connection to the primary.
     func adopt(_ stream: PrimaryStream, _ executor: Executor)
     func disconnectPrimary(_ executor: Executor)
