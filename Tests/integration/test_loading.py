@@ -207,6 +207,16 @@ def test_the_log_shows_the_progress_of_a_long_loading(start):
     wait_for(lambda: re.search(r"Loading: \d+ % of .*, \d+ keys, about \d+ seconds left", node.log()), 20)
 
 
+@pytest.mark.apus_only
+def test_the_log_estimates_no_time_for_a_snapshot_of_unknown_size(start):
+    primary = start("apus", *SLOWLY, "--repl-diskless-sync-delay", 0)
+    assert primary.call("DEBUG", "POPULATE", KEYS, "key", 1000) == "OK"
+
+    replica = start("apus", "--key-load-delay", 3000, "--replicaof", *primary.address)
+
+    wait_for(lambda: re.search(r"Loading: [1-9]\S+ and \d+ keys so far", replica.log()), 20)
+
+
 def test_a_reloaded_append_only_file_does_not_reach_the_replicas(start):
     primary = start("apus", "--appendonly", "yes", "--enable-debug-command", "yes", "--repl-diskless-sync-delay", 0)
     replica = start("apus", "--replicaof", *primary.address)

@@ -103,6 +103,10 @@ extension Storage {
             return status
         }
         guard let due else { return }
+        // A primary that sends its snapshot without a file cannot tell the size.
+        guard due.totalBytes > 0 else {
+            return log.notice("Loading: \(human(due.loadedBytes)) and \(due.keys.keyCount) keys so far")
+        }
         log.notice(
             "Loading: \(Int(due.percent)) % of \(human(due.totalBytes)), \(due.keys.keyCount) keys, about "
                 + "\(due.secondsLeft(at: now)) seconds left"
