@@ -136,7 +136,10 @@ package final class Standby: StandbyService {
             let (conditions, now) = (node.core.conditions.current, Clock.steadyMilliseconds())
             let isPrimary = !conditions.isReplica && !conditions.isLoading && conditions.slotMap?.isPrimary != false
             applier = isPrimary && mustApply(conditions) ? applier ?? Applier(node, fences) : nil
-            if isPrimary, lookedAt.map({ now - $0 >= Self.fenceMilliseconds }) != false {
+            let requests = state.withLock { $0.requests.filter { $0.outcome == nil } }
+            // The tool plans by a description, so that must not miss a promotion of the last seconds.
+            let describes = requests.contains { if case .describe = $0.order { true } else { false } }
+            if isPrimary, describes || lookedAt.map({ now - $0 >= Self.fenceMilliseconds }) != false {
                 // The archive reports a store that fails, and `apus cluster promote` one that refuses the fence.
                 let hasSlots = conditions.slotMap?.hasSlots != false
                 if !hasSlots { dropStaleRecord() }
@@ -146,7 +149,7 @@ package final class Standby: StandbyService {
                     lookedAt = Clock.steadyMilliseconds()
                 }
             }
-            answerRequests(applier)
+            answer(requests, applier)
             var pause: Int64 = conditions.standby.isOn || lookedAt == nil && !conditions.isReplica ? 100 : 500
             do {
                 let mode = node.core.conditions.current.standby
@@ -188,8 +191,8 @@ package final class Standby: StandbyService {
         }
     }
 
-    private func answerRequests(_ applier: Applier?) {
-        for request in state.withLock({ $0.requests }) where request.outcome == nil {
+    private func answer(_ requests: [Request], _ applier: Applier?) {
+        for request in requests {
             let outcome = Result {
                 guard let applier else { throw ArchiveError("This node does not serve slot 0.") }
                 return try applier.carryOut(request.order)

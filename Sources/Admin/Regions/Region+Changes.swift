@@ -72,7 +72,7 @@ extension Region {
     }
 
     package func promoting(to time: ArchiveTime, detaches: Bool, isForced: Bool) throws -> Change {
-        let info = try info()
+        let info = try freshInfo()
         let (source, isStandby) = (info["standby_source"], info["standby_role"] != "none")
         if !isStandby, try order("DESCRIBE")["role"] == "absent" { throw AdminError("\(name) is no standby.") }
         let end = if case .latest = time { "" } else { " up to \(time)" }
@@ -109,7 +109,7 @@ extension Region {
 
     /// - Parameter url: nil for the present source, or for the successor.
     package func becomingStandby(of url: String?, isForced: Bool) throws -> Change {
-        let (info, keyCount) = (try info(), try cluster.survey().keyCount)
+        let (info, keyCount) = (try freshInfo(), try cluster.survey().keyCount)
         let (source, role) = (url ?? info["standby_source"], info["standby_role"])
         guard !source.isEmpty else { throw AdminError("Name the archive of the source with --of.") }
         guard role != "none" && role != "yielding" || keyCount == 0 || isForced else {

@@ -50,6 +50,12 @@ package final class Region: Sendable {
 
     func info() throws -> InfoFields { InfoFields(try askKeeper(["INFO", "standby", "archive"])) }
 
+    /// As `info`, but a source first looks whether its standby was promoted.
+    func freshInfo() throws -> InfoFields {
+        if try info()["standby_role"] == "none" { try order("DESCRIBE") }
+        return try info()
+    }
+
     /// Waits until `isReached`. Throws if the standby has reported a failure for the time of `--timeout`.
     func wait(_ reporter: any Reporter, until isReached: (InfoFields) throws -> Bool) throws {
         var (healthyAt, appliedTime, shown) = (Clock.steadyMilliseconds(), "", "")
