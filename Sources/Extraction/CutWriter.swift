@@ -95,6 +95,9 @@ struct CutWriter {
         var open: [TimelineID: Set<TransactionID>] = [:]
         for part in cut.parts {
             let (node, intents) = try replay(part)
+            guard !node.hasPartialCopy else {
+                throw ArchiveError("The source is a standby, and had not completed its own copy at that time.")
+            }
             let failure = Mutex<(any Error)?>(nil)
             _ = node.dump(SlotSet([part.slots, part.importing].joined()), aliveAt: .min, hasDefinitions: true) {
                 piece in
@@ -135,6 +138,9 @@ struct CutWriter {
 
     private mutating func rebuild(_ part: Cut.Part) throws -> ScratchNode {
         let (node, intents) = try replay(part)
+        if node.hasPartialCopy {
+            reporter.note("Warning: a shard lacks data, because it was copying its source as a standby at that time.")
+        }
         // Open transactions have no key in common, so their order does not matter.
         for (intent, since) in intents {
             if let decision = try laterDecisions[intent.id] ?? decisions.decision(of: intent.id, since: since) {
@@ -187,6 +193,7 @@ struct CutWriter {
                     reporter.note(
                         "Warning: since \(WallTime(catalog.wallTime(at: time))), a primary had changes that it hid from its replicas, as redis.set_repl does. The backup lacks them, too."
                     )
+                case .partialCopy(let isPartial): node.hasPartialCopy = isPartial
                 case .record(let record): follow(record)
                 case .command(let command): try node.run(command)
                 }

@@ -2,6 +2,7 @@
 
 internal import ApusArchive
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusStorage
@@ -17,6 +18,8 @@ struct LogReader {
         case record(Record)
         /// The primary has a change from here on that its log lacks.
         case unloggedChange
+        /// Whether the shard is a standby in the middle of a copy from here on.
+        case partialCopy(Bool)
         /// A change, SELECT, MULTI or EXEC, under its original name. It is valid during the visit.
         case command(Arguments)
     }
@@ -106,6 +109,8 @@ struct LogReader {
                     try visit(.unloggedChange)
                 } else if PlacementRule(record: words[1]) != nil {
                     try visit(.command(words))
+                } else if let record = try? StandbyRecord(words[1]) {
+                    try visit(.partialCopy(record.role == .copying))
                 } else if let record = try Record(words[1], in: name) {
                     if mayDiffer { try visitSettings() }
                     if held == nil { try visit(.record(record)) } else { held?.append(record) }

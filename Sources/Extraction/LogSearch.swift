@@ -90,7 +90,7 @@ struct LogSearch {
             case .record(.release(let id)):
                 let since = intents.removeValue(forKey: id)?.since ?? 0
                 for index in hits.indices.suffix(groupCount ?? 0) { hits[index].transaction = (id, since) }
-            case .record: break
+            case .record, .partialCopy: break
             case .command(let arguments):
                 if arguments[0].isWord("MULTI") { groupCount = 0 }
                 if arguments[0].isWord("EXEC") { groupCount = nil }

@@ -43,6 +43,8 @@ final class ScratchNode {
         }
     }
 
+    /// Whether the data are those of a standby in the middle of a copy. The base tells, until the log has a record.
+    lazy var hasPartialCopy = node.core.standbyRecord.role == .copying
     private let host = Host()
     private let node: Node
     private let replay: LogReplay

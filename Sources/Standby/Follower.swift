@@ -61,7 +61,7 @@ final class Follower {
 
     init(_ data: LocalData) { self.data = data }
 
-    /// Whether the keys of a copy are there, and only the rest of its open transactions is missing.
+    /// Whether the feed brings the rest of a copy: the ends of its open transactions, or the source's own copy.
     var isEndingCopy: Bool { openIntents != nil }
     var pauseMilliseconds: Int64 { feed?.pauseMilliseconds ?? 250 }
 
@@ -241,6 +241,7 @@ final class Follower {
             try batch.add(step)
             (held, due) = (nil, batch.next.role == .yielded ? nil : step.definitions ?? due)
         }
+        if batch.next.role == .copying { openIntents = openIntents ?? [] }
         // No change lies before a step that waits for its time.
         let wallTime = outcome == .isAtLimit ? held.map { min(limit.wallTime, $0.wallTime) } : nil
         try commit(
@@ -295,8 +296,9 @@ final class Follower {
     }
 
     private func endCopyIfWhole() throws {
-        guard let openIntents, let cursor = try data.state().progress.cursor,
-            cursor.openIntents.isDisjoint(with: openIntents)
+        let progress = try data.state().progress
+        guard let openIntents, progress.cursor?.openIntents.isDisjoint(with: openIntents) == true,
+            !progress.isSourceCopying
         else { return }
         try data.commit { ($0.role, $0.progress.copyTime) = (.following, 0) }
         self.openIntents = nil

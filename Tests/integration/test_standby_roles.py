@@ -120,6 +120,20 @@ def test_a_promotion_stops_the_source_and_shows_the_lost_writes(start, tmp_path)
     assert east.entry.call("ACL", "USERS") == [b"default"]
 
 
+def test_a_running_source_becomes_the_standby_right_after_a_promotion(start, tmp_path):
+    east, west = pair(start, tmp_path, (2, 0))
+    east.entry.call("SET", "a", 1)
+    catch_up(west.node)
+    tool.run("promote", west.node, "--yes")
+
+    tool.run("standby", east.nodes[1], "--yes")
+
+    assert west.entry.call("INCR", "a") == 2
+    for node in east.nodes:
+        catch_up(node)
+    assert east.entry.call("GET", "a") == b"2"
+
+
 def order(node, *words):
     reply = wait_for(
         lambda: isinstance(answer := node.call("CLUSTER", "STANDBY", words[0], *words), list) and answer, 30
@@ -174,3 +188,27 @@ def test_the_fence_reaches_a_moved_archive_and_stops_a_second_promotion(start, t
 
     wait_until(east.node, lambda seen: seen["role"] == "superseded")
     assert "Another standby" in tool.run("promote", other, "--yes", code=1).stderr
+
+
+@pytest.mark.parametrize("shards", [0, 2])
+def test_no_standby_shows_the_partial_copy_of_another(start, tmp_path, shards):
+    east, west = pair(start, tmp_path, (0, 0))
+    east.node.call("SET", "a", 1)
+    north = Side(start, tmp_path / "north", shards, "--standby-of", west.archive.url)
+    catch_up(north.node)
+    wait_for_value(b"1", lambda: north.entry.call("GET", "a"), 30)
+    # Without memory, a copy stops after its flush.
+    assert west.node.call("CONFIG", "SET", "replica-ignore-maxmemory", "no", "maxmemory", 1) == "OK"
+
+    west.node.call("CLUSTER", "STANDBY", "token", "COPY", east.archive.url)
+
+    wait_until(north.nodes[-1], lambda seen: seen["role"] == "copying")
+    assert is_error(north.nodes[-1].call("GET", "a"), "LOADING")
+    assert "no whole copy" in tool.run("promote", north.node, "--force", "--yes", code=1).stderr
+    assert "a shard lacks data" in west.archive.run("extract", "--to", "latest", tmp_path / "backup").stdout
+    late = start("apus", "--standby-of", west.archive.url)
+    fails(late, "had not completed its own copy")
+    west.node.call("CONFIG", "SET", "maxmemory", 0)
+    for node in (*north.nodes, late):
+        catch_up(node)
+    assert north.entry.call("GET", "a") == late.call("GET", "a") == b"1"
