@@ -95,9 +95,7 @@ struct CutWriter {
         var open: [TimelineID: Set<TransactionID>] = [:]
         for part in cut.parts {
             let (node, intents) = try replay(part)
-            guard !node.hasPartialCopy else {
-                throw ArchiveError("The source is a standby, and had not completed its own copy at that time.")
-            }
+            guard !node.hasPartialCopy else { throw PartialCopy() }
             let failure = Mutex<(any Error)?>(nil)
             _ = node.dump(SlotSet([part.slots, part.importing].joined()), aliveAt: .min, hasDefinitions: true) {
                 piece in
@@ -225,4 +223,11 @@ struct CutWriter {
         }
         return try archive.read(name).withBytes(Definitions.init)
     }
+}
+
+/// The error for a time at which the archived side was a standby in the middle of a copy.
+package struct PartialCopy: Error, CustomStringConvertible {
+    package let description = "The source has not completed its own copy."
+
+    package init() {}
 }

@@ -109,7 +109,7 @@ struct LogReader {
                     try visit(.unloggedChange)
                 } else if PlacementRule(record: words[1]) != nil {
                     try visit(.command(words))
-                } else if let record = try? StandbyRecord(words[1]) {
+                } else if let record = try? StandbyRecord(words[1]), record.role != .joining {
                     try visit(.partialCopy(record.role == .copying))
                 } else if let record = try Record(words[1], in: name) {
                     if mayDiffer { try visitSettings() }

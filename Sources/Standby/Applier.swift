@@ -264,9 +264,7 @@ final class Applier {
         while endCount < 3 {
             if try advance(limit) != .hasMore { endCount += 1 }
         }
-        let state = try data.state()
-        switch state.role {
-        case .copying where state.progress.isSourceCopying: throw ArchiveError("Its source has not completed a copy.")
+        switch try data.state().role {
         case .copying: throw ArchiveError("The copy lacks the end of a transaction.")
         case .superseded: throw ArchiveError("The standby of this side was promoted, and may take writes.")
         default: break

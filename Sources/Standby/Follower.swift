@@ -54,6 +54,8 @@ final class Follower {
     private var definitions: (due: ObjectName?, applied: ObjectName?)
     /// After a copy, the transactions of which it may have only a part.
     private var openIntents: Set<TransactionID>?
+    /// Set while a copy waits for that of the source.
+    private var sourceCopy: SourceCopy?
     /// Why the feed has given no step since.
     private var lastBreak: String?
     /// In steady milliseconds.
@@ -61,7 +63,7 @@ final class Follower {
 
     init(_ data: LocalData) { self.data = data }
 
-    /// Whether the feed brings the rest of a copy: the ends of its open transactions, or the source's own copy.
+    /// Whether the keys of a copy are there, and only the rest of its open transactions is missing.
     var isEndingCopy: Bool { openIntents != nil }
     var pauseMilliseconds: Int64 { feed?.pauseMilliseconds ?? 250 }
 
@@ -101,19 +103,27 @@ final class Follower {
     // MARK: Copying
 
     /// Replaces the data. They stay until the first shard of the source was rebuilt.
-    func copy(from url: String, _ wanted: CopyTime) throws {
+    ///
+    /// - Parameter limit: for the later time that serves if the source was copying at the wanted one.
+    func copy(from url: String, _ wanted: CopyTime, within limit: Limit = Limit()) throws {
         (feed, held, openIntents, definitions, lastBreak) = (nil, nil, nil, (nil, nil), nil)
         idle = nil
         var reader = try open(url)
-        let (time, wallTime) = try wanted.moment(in: reader)
+        let (time, wallTime) = try skipSourceCopy(from: wanted.moment(in: reader), in: reader, within: limit)
         let fixedTime: Int64 = if case .newest = wanted { 0 } else { time }
         guard try fixedTime == 0 || reader.archiveID == data.state().progress.cursor?.archiveID ?? reader.archiveID
         else {
             throw ArchiveError("\(url) has another archive than that from which the data are.")
         }
-        isOfCluster = try reader.feed(after: time).isOfCluster
+        let start = try reader.feed(after: time)
+        isOfCluster = start.isOfCluster
         let loader = CopyLoader(into: data, isOfCluster: isOfCluster) { [self] in try empty(for: url, at: fixedTime) }
-        let feed = try reader.copy(at: time) { try loader.load($0) }
+        let feed: Feed
+        do { feed = try reader.copy(at: time) { try loader.load($0) } } catch is PartialCopy {
+            sourceCopy = SourceCopy(from: sourceCopy?.start ?? time, through: start.cursor)
+            return try copy(from: url, wanted, within: limit)
+        }
+        sourceCopy = nil
         try data.commit(
             Batch(after: data.state(), data.target(forSourceCluster: true)),
             patienceMilliseconds: LocalData.patienceMilliseconds
@@ -124,6 +134,17 @@ final class Follower {
             feed, feed.cursor, feed.cursor.openIntents, Clock.steadyMilliseconds()
         )
         definitions.due = reader.definitions(at: time)
+    }
+
+    /// Returns the first moment that does not lie in the known copy of the source. Throws while there is none.
+    private func skipSourceCopy(from wanted: CopyTime.Moment, in reader: ArchiveReader, within limit: Limit) throws
+        -> CopyTime.Moment
+    {
+        guard var known = sourceCopy.take(), known.mayInclude(wanted.time, of: reader) else { return wanted }
+        let end = try known.findEnd(in: reader, within: limit)
+        sourceCopy = known
+        guard let end else { throw PartialCopy() }
+        return end < wanted.time ? wanted : try CopyTime.firstAfter(end).moment(in: reader)
     }
 
     private func empty(for url: String, at time: Int64) throws {
@@ -154,7 +175,7 @@ final class Follower {
         let reader = try open(url)
         let time = try CopyTime.newest(limit).moment(in: reader).time
         guard try reader.feed(after: time).isOnLostBranch else { return limit }
-        try copy(from: url, .notAfter(time))
+        try copy(from: url, .notAfter(time), within: limit)
         guard openIntents == [] else {
             throw ArchiveError(
                 "The source has taken back the end of a transaction of that time. `apus archive extract` restores it."
@@ -174,8 +195,8 @@ final class Follower {
             try endCopyIfWhole()
         }
         let configuration = data.node.currentConfiguration
-        if case let settings = configuration.foreignArchive(at: configuration.standby.url),
-            exchange(&self.settings, with: settings) != settings, !isEndingCopy
+        if !isEndingCopy, case let settings = configuration.foreignArchive(at: configuration.standby.url),
+            exchange(&self.settings, with: settings) != settings
         {
             self.feed = nil
         }
@@ -197,7 +218,8 @@ final class Follower {
             return outcome
         } catch let cause as FeedBreak where cause.kind == .unloggedChange {
             guard try data.state().role != .yielded else { throw cause }
-            do { try copy(from: progress.url, .firstAfter(max(cause.time, progress.cursor?.time ?? 0))) } catch {
+            let time = max(cause.time, progress.cursor?.time ?? 0)
+            do { try copy(from: progress.url, .firstAfter(time), within: limit) } catch {
                 throw ArchiveError("\(cause) \(error)")
             }
             data.node.log.warning("The standby has copied all data again. \(cause)")
@@ -241,7 +263,6 @@ final class Follower {
             try batch.add(step)
             (held, due) = (nil, batch.next.role == .yielded ? nil : step.definitions ?? due)
         }
-        if batch.next.role == .copying { openIntents = openIntents ?? [] }
         // No change lies before a step that waits for its time.
         let wallTime = outcome == .isAtLimit ? held.map { min(limit.wallTime, $0.wallTime) } : nil
         try commit(
@@ -275,6 +296,7 @@ final class Follower {
 
     /// Returns false if the step must begin a batch of its own.
     private func prepare(for step: FeedStep, isFirst: Bool, after cursor: FeedCursor?) throws -> Bool {
+        guard isFirst || !step.sourceRoles.contains(.copying) else { return false }
         guard !step.rollbacks.isEmpty || isOfCluster && step.cursor.placement != cursor?.placement else { return true }
         guard isFirst else { return false }
         if let time = step.rollbacks.map(\.time).max() {
@@ -296,9 +318,8 @@ final class Follower {
     }
 
     private func endCopyIfWhole() throws {
-        let progress = try data.state().progress
-        guard let openIntents, progress.cursor?.openIntents.isDisjoint(with: openIntents) == true,
-            !progress.isSourceCopying
+        guard let openIntents, let cursor = try data.state().progress.cursor,
+            cursor.openIntents.isDisjoint(with: openIntents)
         else { return }
         try data.commit { ($0.role, $0.progress.copyTime) = (.following, 0) }
         self.openIntents = nil

@@ -37,8 +37,6 @@ struct StandbyProgress: Equatable, Sendable {
     var chores: [[[UInt8]]] = []
     /// Nil until the users of the source have arrived.
     var ownUsers: OwnUsers?
-    /// Whether the source is a standby itself, and has only a part of its data at the cursor.
-    var isSourceCopying = false
 
     init() {}
 
@@ -52,7 +50,6 @@ struct StandbyProgress: Equatable, Sendable {
             (copyTime, owesFence) = (try reader.time(), try reader.flag())
             chores = try reader.list { try $0.list { try $0.string().array } }
             ownUsers = try reader.flag() ? OwnUsers(from: &reader) : nil
-            if !reader.isAtEnd { isSourceCopying = try reader.flag() }
         }
     }
 
@@ -70,7 +67,6 @@ struct StandbyProgress: Equatable, Sendable {
         writer.list(chores) { $0.list($1) { $0.string($1) } }
         writer.flag(ownUsers != nil)
         ownUsers?.write(to: &writer)
-        if isSourceCopying { writer.flag(true) }
         return writer.bytes
     }
 

@@ -190,25 +190,66 @@ def test_the_fence_reaches_a_moved_archive_and_stops_a_second_promotion(start, t
     assert "Another standby" in tool.run("promote", other, "--yes", code=1).stderr
 
 
-@pytest.mark.parametrize("shards", [0, 2])
-def test_no_standby_shows_the_partial_copy_of_another(start, tmp_path, shards):
-    east, west = pair(start, tmp_path, (0, 0))
+#: With these settings, a copy stops after its flush.
+NO_MEMORY = ("CONFIG", "SET", "replica-ignore-maxmemory", "no", "maxmemory", 1)
+
+
+def chain(start, folder, shards=(0, 0)):
+    """Returns a source with one key, its standby, and the standby of that."""
+    east, west = pair(start, folder, (0, shards[0]), "--repl-diskless-sync-delay", 0)
     east.node.call("SET", "a", 1)
-    north = Side(start, tmp_path / "north", shards, "--standby-of", west.archive.url)
+    north = Side(start, folder / "north", shards[1], "--standby-of", west.archive.url)
     catch_up(north.node)
     wait_for_value(b"1", lambda: north.entry.call("GET", "a"), 30)
-    # Without memory, a copy stops after its flush.
-    assert west.node.call("CONFIG", "SET", "replica-ignore-maxmemory", "no", "maxmemory", 1) == "OK"
+    return east, west, north
 
+
+def stall_a_copy(east, west, north):
+    assert west.entry.call(*NO_MEMORY) == "OK"
     west.node.call("CLUSTER", "STANDBY", "token", "COPY", east.archive.url)
+    fails(north.node, "has not completed its own copy")
 
-    wait_until(north.nodes[-1], lambda seen: seen["role"] == "copying")
-    assert is_error(north.nodes[-1].call("GET", "a"), "LOADING")
-    assert "no whole copy" in tool.run("promote", north.node, "--force", "--yes", code=1).stderr
+
+@pytest.mark.parametrize("shards", [(0, 2), (2, 0)])
+def test_no_standby_takes_the_partial_copy_of_another(start, tmp_path, shards):
+    east, west, north = chain(start, tmp_path, shards)
+
+    stall_a_copy(east, west, north)
+
+    assert north.entry.call("GET", "a") == b"1"
     assert "a shard lacks data" in west.archive.run("extract", "--to", "latest", tmp_path / "backup").stdout
     late = start("apus", "--standby-of", west.archive.url)
-    fails(late, "had not completed its own copy")
+    fails(late, "has not completed its own copy")
+    east.node.call("SET", "a", 2)
+    west.entry.call("CONFIG", "SET", "maxmemory", 0)
+    wait_for_value([b"2", b"2"], lambda: [north.entry.call("GET", "a"), late.call("GET", "a")], 60)
+
+
+def test_a_standby_keeps_its_data_if_its_source_is_lost_in_a_copy(start, tmp_path):
+    east, west, north = chain(start, tmp_path)
+    stall_a_copy(east, west, north)
+    west.node.kill()
+
+    assert "--force" in tool.run("promote", north.node, "--yes", code=1).stderr
+    tool.run("promote", north.node, "--force", "--yes")
+
+    assert north.node.call("INCR", "a") == 2
+
+
+def test_a_standby_goes_on_if_a_failover_takes_its_source_back_into_a_copy(start, tmp_path):
+    east, west, north = chain(start, tmp_path)
+    heir = start("apus", *west.archive.options, "--standby-of", east.archive.url, "--replicaof", *west.node.address)
+    heir.wait_for_link()
+    stall_a_copy(east, west, north)
+    heir.call(*NO_MEMORY, "masterauth", "wrong")
+    heir.call("CLIENT", "KILL", "TYPE", "master")
     west.node.call("CONFIG", "SET", "maxmemory", 0)
-    for node in (*north.nodes, late):
-        catch_up(node)
-    assert north.entry.call("GET", "a") == late.call("GET", "a") == b"1"
+    catch_up(north.node)
+
+    west.node.kill()
+    heir.call("REPLICAOF", "NO", "ONE")
+
+    fails(north.node, "has not completed its own copy")
+    heir.call("CONFIG", "SET", "maxmemory", 0)
+    east.node.call("SET", "a", 2)
+    wait_for_value(b"2", lambda: north.node.call("GET", "a"), 60)

@@ -61,9 +61,13 @@ struct Batch {
             let other = try StandbyProgress(of: record)
             if next.role != .yielded {
                 try requireNoEcho(record.role, other)
-                // These changes are a copy here, too, so they must be neither read nor promoted before its end.
-                next.progress.isSourceCopying = record.role == .copying
-                if record.role == .copying, !next.progress.needsCopy { next.role = .copying }
+                guard record.role != .copying else {
+                    throw FeedBreak(
+                        kind: .unloggedChange,
+                        time: step.cursor.time,
+                        description: "The source is a standby that has begun to copy all data."
+                    )
+                }
                 let isOffer = record.role == .yielded && other.successor == next.progress.identity
                 next.progress.offer = isOffer ? other.cursor?.archiveID ?? 0 : 0
             } else if record.role == .leading, other.identity == next.progress.successor {

@@ -9,8 +9,10 @@ enum CopyTime {
     case notAfter(Int64)
     case firstAfter(Int64)
 
-    /// Returns a logical time, and its wall time.
-    func moment(in reader: ArchiveReader) throws -> (time: Int64, wallTime: Int64) {
+    /// A logical time, and its wall time.
+    typealias Moment = (time: Int64, wallTime: Int64)
+
+    func moment(in reader: ArchiveReader) throws -> Moment {
         let windows = reader.windows
         let choice: (window: ArchiveReader.Window, time: Int64)? =
             switch self {
