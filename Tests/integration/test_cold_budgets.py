@@ -174,16 +174,30 @@ def test_many_partitions_need_little_more_memory_to_load_than_one(start):
     assert peak(node.process) - empty < 2 * LIMIT
 
 
-@pytest.mark.parametrize(("tier_size", "keeps_old_data"), [("100mb", False), ("250mb", True)])
-def test_a_full_copy_stays_within_the_memory_of_a_replica(start, workers, tier_size, keeps_old_data):
+@pytest.mark.parametrize(("tier_mb", "old_count"), [(100, 2000), (100, 1300), (250, 2000)])
+def test_a_full_copy_stays_within_the_memory_of_a_replica(start, workers, tier_mb, old_count):
+    """With 1,300 old keys, the tier is less than half full, so it runs full during the first attempt."""
     primary = start("apus", "--repl-diskless-sync-delay", 0, "--rdbcompression", "no")
-    replica = start("apus", *TIER, "--tier-size", tier_size, workers=workers)
-    assert len(fill(primary, 2000, 45_000)) == len(fill(replica, 2000, 45_000)) == 2000
+    replica = start("apus", *TIER, "--tier-size", tier_mb * MB, workers=workers)
+    assert len(fill(primary, 2000, 45_000)) == 2000 and len(fill(replica, old_count, 45_000)) == old_count
     before = peak(replica.process)
 
     replica.call("REPLICAOF", *primary.address)
 
     replica.wait_for_link(60)
     assert replica.call("DBSIZE") == 2000 and replica.call("GET", "k0") == primary.call("GET", "k0")
-    assert ("The tier is too small" not in replica.log()) == keeps_old_data
+    assert ("The tier is too small" in replica.log()) == (tier_mb == 100)
     assert peak(replica.process) - before < 1.5 * LIMIT
+
+
+def test_a_replica_with_a_full_tier_gets_its_copy_even_if_it_can_write_no_file(start, tmp_path):
+    primary, replica = start("apus", "--repl-diskless-sync-delay", 0), start("apus", *TIER, "--tier-size", "20mb")
+    primary.call("SET", "new", 1)
+    fill(replica, 1000, 45_000)
+    assert replica.call("CONFIG", "SET", "dir", tmp_path) == "OK"
+    tmp_path.rmdir()
+
+    replica.call("REPLICAOF", *primary.address)
+
+    replica.wait_for_link()
+    assert replica.call("KEYS", "*") == [b"new"] and "The tier is too small" in replica.log()

@@ -1,6 +1,5 @@
 // Connects storage and replication with the workers and with the parts above them.
 
-internal import ApusColdValues
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -28,7 +27,6 @@ extension Node: StorageHost {
 }
 
 extension Node: ReplicationHost {
-    var hasTierRoomForCopy: Bool { coldStorage.hasRoomForCopy }
     func adopt(_ stream: PrimaryStream, _ executor: Executor) { executor.worker.adopt(stream) }
     func disconnectPrimary(_ executor: Executor) { executor.worker.primaryFeed.client.map(executor.worker.close) }
     func disconnectReplicas() { onAllWorkers { $0.disconnectReplicas() } }

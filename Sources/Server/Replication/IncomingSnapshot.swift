@@ -28,14 +28,17 @@ struct IncomingSnapshot {
 
     /// Loads the keys while they arrive.
     ///
-    /// - Parameter isStaged: whether they are stored beside the present data.
-    func load(isStaged: Bool) throws(LinkError) {
+    /// - Parameters:
+    ///   - isStaged: whether they are stored beside the present data.
+    ///   - checkRoom: called before each piece.
+    func load(isStaged: Bool, checkRoom: () throws(LinkError) -> Void = { () throws(LinkError) in }) throws(LinkError) {
         let keys = KeyLoader(link.storage, keepsExpired: true, isStaged: isStaged)
         defer { keys.waitForWorkers() }
         let loader = DumpLoader("the primary's snapshot", into: keys, link.storage, configuration)
         link.storage.loading.withLock { $0.totalBytes = download.byteCount ?? 0 }
         try receive { (bytes) throws(LinkError) in
             download.keepAlive()
+            try checkRoom()
             do throws(LoadingFailure) { try loader.append(bytes) } catch { throw .loading(error) }
         }
         do throws(LoadingFailure) { try loader.finish() } catch { throw .loading(error) }
@@ -45,6 +48,7 @@ struct IncomingSnapshot {
     func store() throws(LinkError) -> ReplacementFile {
         let name = "temp-\(getpid()).\(Clock.unixMilliseconds()).rdb"
         let file = ReplacementFile(configuration.dumpPath, temporaryName: name, listedIn: link.storage.incompleteFiles)
+        defer { if file.failure != nil { link.fallbackLoading.withLock { $0 = .withoutFile } } }
         try receive { (bytes) throws(LinkError) in
             file.write(bytes)
             if let failure = file.failure { throw .system(failure) }

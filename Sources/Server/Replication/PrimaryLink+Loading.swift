@@ -1,6 +1,7 @@
 // Replaces the data of a replica by a snapshot of its primary.
 
 internal import ApusCluster
+internal import ApusColdValues
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -18,14 +19,16 @@ extension PrimaryLink {
     func load(_ snapshot: IncomingSnapshot, _ configuration: Configuration, continuesHistory: Bool)
         throws(LinkError)
     {
-        let mode = configuration.snapshotLoading
+        let wanted = configuration.snapshotLoading
+        let mode = wanted == .besideOldData ? fallbackLoading.withLock { $0 } ?? wanted : wanted
         var file: ReplacementFile?
         let isLoaded = mode == .besideOldData ? try loadBesideOldData(snapshot, configuration, continuesHistory) : false
         if !isLoaded {
             let needsFile = mode == .withoutFileIfEmpty ? try !describeData().isEmpty : mode != .withoutFile
             if needsFile { file = try snapshot.store() }
-            try loadAfterRemoval(snapshot, storedIn: file, lacksRoom: mode == .besideOldData)
+            try loadAfterRemoval(snapshot, storedIn: file, lacksRoom: wanted == .besideOldData)
         }
+        fallbackLoading.withLock { $0 = nil }
         if let file { snapshot.keep(file) }  // Clients need not wait for the sync.
         // After a promotion, `keep` may have replaced a newer file.
         if file == nil || !isCurrent { storage.saver.dataWereReplaced(configuration) }
@@ -125,16 +128,23 @@ extension PrimaryLink {
             return false
         }
         // Values that find no room in the tier would stay in memory, and could be many times `maxmemory`.
-        guard replication.host.hasTierRoomForCopy else {
-            log.warning("The tier is too small for the old and the new data. The old data are removed first")
+        let store = replication.host.coldStorage
+        let shortage = "The tier is too small for the old and the new data. The old data are removed first"
+        guard store.hasRoomForCopy else {
+            log.warning(shortage)
             return false
         }
+        let sharesTier = store.tiered.valueCount > 0
         let isUseful = continuesHistory || old.isUseful && configuration.compatibleVersion != .redis70
         try whenAllValuesAreHere { [storage] in storage.beginLoading($0, oldData: isUseful ? .served : .kept) }
         var hasNewData = false
         defer { storage.endLoading(hasNewData: hasNewData) }
         do throws(LinkError) {
-            try snapshot.load(isStaged: true)
+            try snapshot.load(isStaged: true) { () throws(LinkError) in
+                guard sharesTier, !store.hasRoomOnDisk else { return }
+                fallbackLoading.withLock { $0 = .afterRemoval }
+                throw .abandoned(shortage)
+            }
             try replaceData { [storage] executor in
                 let (transactions, records) = (
                     executor.core.transactions, storage.loading.withLock { exchange(&$0.stagedRecords, with: []) }

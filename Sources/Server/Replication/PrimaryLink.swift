@@ -69,6 +69,8 @@ final class PrimaryLink: Sendable {
     private let isHandedOver = Atomic<Bool>(false)
     /// Signalled when the link is stopped, or when a worker gives up the connection.
     private let change = Semaphore()
+    /// Takes the place of `repl-diskless-load swapdb` after an attempt has lacked room, until a snapshot is loaded.
+    let fallbackLoading = Mutex<SnapshotLoading?>(nil)
     private let threadStart = Mutex(Start.due)
 
     private enum Start { case due, refused, started }

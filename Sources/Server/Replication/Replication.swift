@@ -1,6 +1,7 @@
 // The node's part in replication: its replicas and its primary.
 
 package import ApusCluster
+internal import ApusColdValues
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -37,8 +38,7 @@ package struct PrimaryLinkStatus: Sendable {
 
 /// The functions that `Replication` needs from the rest of the node. Those with an executor run on its worker.
 protocol ReplicationHost: AnyObject, Sendable {
-    /// Whether the tier, if there is one, could hold its values twice.
-    var hasTierRoomForCopy: Bool { get }
+    var coldStorage: ColdStorage { get }
     /// Takes over the connection to the primary.
     func adopt(_ stream: PrimaryStream, _ executor: Executor)
     func disconnectPrimary(_ executor: Executor)
@@ -250,7 +250,9 @@ package final class Replication: Sendable {
         serveReceivers(configuration, now: now)
         continueFailover(executor)
         slowDownWrites(executor)
-        if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0 {
+        if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0
+            || core.conditions.current.awaitsReplicas
+        {
             updateWriteRefusal(configuration)
         }
         let (isPingDue, isForgotten) = state.withLock { state in
