@@ -128,6 +128,14 @@ def test_a_new_primary_that_gets_no_replica_refuses_the_waiting_writes(promoted)
     assert node.call("EXISTS", "a") == 0
 
 
+def test_a_primary_without_its_quorum_does_not_delay_a_snapshot(start):
+    primary = start("apus", *OPTIONS, "--repl-diskless-sync-delay", 600)
+
+    start("apus", "--replicaof", *primary.address).wait_for_link()
+
+    wait_for(lambda: primary.call("SET", "a", 1) == "OK", what="writes are accepted")
+
+
 def test_a_client_learns_that_a_change_may_be_lost(shard):
     with shard.primary.wire() as writer:
         for replica in shard.replicas:

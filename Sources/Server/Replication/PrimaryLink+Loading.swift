@@ -129,7 +129,7 @@ extension PrimaryLink {
         }
         // Values that find no room in the tier would stay in memory, and could be many times `maxmemory`.
         let store = replication.host.coldStorage
-        let shortage = "The tier is too small for the old and the new data. The old data are removed first"
+        let shortage = "The tier is too small for the old and the new data, so the snapshot goes to a file first"
         guard store.hasRoomForCopy else {
             log.warning(shortage)
             return false

@@ -84,6 +84,7 @@ package final class Replication: Sendable {
 
     /// A replica tries to connect once a second, so this allows for a first attempt that comes too early.
     private static let replicaWaitMilliseconds: Int64 = 2000
+    private static let urgentSnapshotDelayMilliseconds: Int64 = 500
 
     let storage: Storage
     let encryption: Encryption
@@ -204,10 +205,14 @@ package final class Replication: Sendable {
     }
 
     /// Whether a snapshot for waiting replicas should begin now. A diskless one waits up to
-    /// `repl-diskless-sync-delay`, so that more replicas can share it.
+    /// `repl-diskless-sync-delay`, so that more replicas can share it. Without its write quorum, a primary takes no
+    /// writes, so it waits only for the replicas that connect at the same moment.
     private func isSnapshotDue(_ configuration: Configuration, now: Int64) -> Bool {
-        state.withLock { state in
+        let quorum = configuration.replicaWriteQuorum
+        let lacksQuorum = quorum > 0 && offset(confirmedBy: quorum) == nil
+        return state.withLock { state in
             guard !state.receivers.isEmpty else { return false }
+            if lacksQuorum, now - state.firstRequest >= Self.urgentSnapshotDelayMilliseconds { return true }
             let delay = configuration.isReplicationDiskless ? Int64(configuration.disklessDelaySeconds) * 1000 : 0
             let most = configuration.disklessReplicaLimit
             return now - state.firstRequest >= delay || most > 0 && state.receivers.count >= most
