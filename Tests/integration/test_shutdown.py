@@ -1,5 +1,6 @@
 """A primary waits for its replicas and hands over before it saves. CLIENT PAUSE does not disturb a shutdown or a failover."""
 
+import os
 import resource
 import signal
 import time
@@ -125,6 +126,24 @@ class TestHandOver:
 
             assert writer.read() == Error(f"MOVED 7629 127.0.0.1:{new.port}")
         assert old.wait() == 0
+
+    @pytest.mark.parametrize("index", [0, 1], ids=["primary", "replica"])
+    def test_no_client_waits_for_the_save(self, start, workers, index):
+        nodes = self.form(start, "--shutdown-on-sigterm", "save failover force", workers=workers)
+        assert nodes[0].call("SET", "large", os.urandom(4 << 20)) == "OK"
+        wait_for_replica(nodes[1], nodes[0])
+        node = nodes[index]
+        os.mkfifo(node.folder / f"temp-{node.process.pid}-now.rdb")  # The save stops when this pipe is full.
+        with node.wire() as first, node.wire() as second:
+            assert first.call("PING") == second.call("PING") == "PONG"
+            node.process.send_signal(signal.SIGTERM)
+
+            assert first.is_closed(20) and second.is_closed(20)
+
+        node.wait_for_log("Saving the final RDB")
+        with pytest.raises(ConnectionRefusedError):
+            node.wire()
+        assert node.process.poll() is None
 
     def test_the_node_saves_and_ends_if_the_successor_does_not_take_over(self, start):
         old, new = self.form(start, "--cluster-manual-failover-timeout", 300)

@@ -4,6 +4,7 @@
 internal import ApusArchiver
 internal import ApusCluster
 internal import ApusColdValues
+internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
 internal import ApusKeyspace
@@ -149,7 +150,26 @@ extension Node {
             if saveOrCancel(plan, executor) { handOver(plan, executor) { node, _ in node.end() } }
             return
         }
-        handOver(plan, executor) { node, executor in if node.saveOrCancel(plan, executor) { node.end() } }
+        handOver(plan, executor) { $0.dismissClientsAndSave(plan, $1) }
+    }
+
+    /// A snapshot blocks the workers. So a replica of a cluster first disconnects its clients, which other nodes can
+    /// serve meanwhile. All partitions must be locked.
+    private func dismissClientsAndSave(_ plan: PlannedShutdown, _ executor: Executor) {
+        guard cluster != nil, replication.primary != nil, wantsSnapshot(plan.options, configuration.current) else {
+            if saveOrCancel(plan, executor) { end() }
+            return
+        }
+        listeners.close(keepingUnixSocket: true)
+        onAllWorkers { $0.dismissClients() }
+        executor.maintainer.afterNextTick { [self] executor in
+            whenAllValuesAreHere(executor) { node, executor in
+                if node.saveOrCancel(plan, executor) { return node.end() }
+                let configuration = node.configuration.current
+                // The log names an address that is no longer free.
+                try? node.relisten(configuration, configuration)
+            }
+        }
     }
 
     /// Lets a replica take over if that is wanted. Runs `next` with all partitions locked when this node has become a
@@ -268,5 +288,19 @@ extension Node {
         core.endPause(for: .shutdown)
         let reply = Array("-ERR Errors trying to SHUTDOWN. Check logs.\r\n".utf8)
         for client in clients { core.post(.answer(client, reply), to: client.worker) }
+    }
+}
+
+extension Worker {
+    /// Closes the connections of applications. A sender of SHUTDOWN stays, because it must learn of a failure.
+    fileprivate func dismissClients() {
+        for client in Array(clients.all) where client.peer != .inProcess && client.lastCommand?.name != "shutdown" {
+            switch client.role {
+            case .ordinary, .gateway:
+                flush(client)
+                close(client)
+            case .replica, .primary, .importSource, .exportTarget, .remote: break
+            }
+        }
     }
 }
