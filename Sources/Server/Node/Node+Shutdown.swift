@@ -161,15 +161,24 @@ extension Node {
             return
         }
         listeners.close(keepingUnixSocket: true)
-        onAllWorkers { $0.dismissClients() }
-        executor.maintainer.afterNextTick { [self] executor in
-            whenAllValuesAreHere(executor) { node, executor in
-                if node.saveOrCancel(plan, executor) { return node.end() }
-                let configuration = node.configuration.current
-                // The log names an address that is no longer free.
-                try? node.relisten(configuration, configuration)
-            }
+        dismissClients(ofWorkersThrough: core.workerCount - 1) { node, executor in
+            if node.saveOrCancel(plan, executor) { return node.end() }
+            let configuration = node.configuration.current
+            // The log names an address that is no longer free.
+            try? node.relisten(configuration, configuration)
         }
+    }
+
+    /// Goes from worker to worker, and then runs `next` on the first one with all partitions locked.
+    private func dismissClients(ofWorkersThrough index: Int, then next: @escaping @Sendable (Node, Executor) -> Void) {
+        core.post(
+            .perform { [self] executor in
+                executor.worker.dismissClients()
+                guard index > 0 else { return whenAllValuesAreHere(executor, next) }
+                dismissClients(ofWorkersThrough: index - 1, then: next)
+            },
+            to: index
+        )
     }
 
     /// Lets a replica take over if that is wanted. Runs `next` with all partitions locked when this node has become a
