@@ -38,7 +38,7 @@ let staticLinking = [
     "-lswift_RegexParser",
 ]
 
-/// Optimizes a target in debug builds, too, but keeps all checks. Many unit tests simulate whole clusters.
+/// Optimizes a target in debug builds, too, but keeps all checks. The unit tests spend most of their time in these.
 let fastInTests: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"], .when(configuration: .debug))]
 
 /// Optimizes a target for size, because it runs seldom.
@@ -106,9 +106,9 @@ let package = Package(
         cFloor("CText", linking: ":libstemmer.a", ":libutf8proc.a"),
         cFloor("CKernels", linking: ":libxxhash.a"),
         .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
-        floor("Protocol", on: ["CSystem", "CKernels"]),
+        floor("Protocol", on: ["CSystem", "CKernels"], settings: fastInTests),
         floor("Kernels", on: ["Protocol", "CKernels"]),
-        floor("Keyspace", on: ["Protocol", "CSystem"]),
+        floor("Keyspace", on: ["Protocol", "CSystem"], settings: fastInTests),
         floor("Cluster", on: ["Protocol"], settings: fastInTests),
         floor("Coordination", on: ["Protocol", "Cluster"], settings: small + fastInTests),
         floor("Scripting", on: ["CLua", "Protocol"]),

@@ -41,7 +41,8 @@ private final class Connection {
     /// Overwrites the bytes that were already parsed, so that parsing them again would fail. The first byte is kept,
     /// because it distinguishes arrays from inline commands.
     func spoilUnderstood() {
-        for index in stride(from: 1, to: partial.position, by: 1) { kept[index] = UInt8(ascii: "!") }
+        guard partial.position > 1 else { return }
+        kept.replaceSubrange(1..<partial.position, with: bytes(String(repeating: "!", count: partial.position - 1)))
     }
 
     private func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
