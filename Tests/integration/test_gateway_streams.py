@@ -1,8 +1,11 @@
 """XREAD and XREADGROUP on streams of several shards see transactions whole, and change nothing if they fail."""
 
+import socket
+
 import pytest
 
 from gateways import TAGS, Repeater, SharedCluster, is_error
+from wire import command
 
 pytestmark = pytest.mark.apus_only
 
@@ -114,3 +117,14 @@ def test_a_refused_read_creates_no_consumer(wire, streams, error):
 
     assert [is_error(reply, error) for reply in replies] == [True] * 5, replies
     assert consumer_counts(wire) == [0, 0, 0]
+
+
+@pytest.mark.parametrize("options", [(), ("BLOCK", 1)])
+@pytest.mark.parametrize("others", [(), ("{c}",)])
+def test_an_error_quotes_a_binary_key_unchanged(cluster, wire, options, others):
+    keys = (b"{b}\xff", *others)
+    words = ("XREADGROUP", "GROUP", "group", "me", *options, "STREAMS", *keys, *">" * len(keys))
+    with socket.create_connection(cluster.primaries[2].gateway.address, 20) as raw:
+        raw.sendall(command(*words))
+
+        assert raw.makefile("rb").readline().startswith(b"-NOGROUP No such key '{b}\xff' or")

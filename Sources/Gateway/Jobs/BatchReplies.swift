@@ -135,11 +135,11 @@ struct BatchReplies {
             }
         }
         if let failure, errors[failure] == nil { return output.nullArray() }
-        guard let error = failure.flatMap({ errors[$0] }) ?? merger.firstError.map({ .passed($0.headLine.text) }) else {
+        guard let error = failure.flatMap({ errors[$0] }) ?? merger.firstError.map(GatewayError.init) else {
             output.reserve(size)
             return merger.write(for: plan.operations[plan.parts[parts.lowerBound].operation].command, to: output)
         }
-        output.error(gateway.text(of: error, isPartial: plan.parts[parts.lowerBound].writes && merger.hasSuccess))
+        gateway.write(error, isPartial: plan.parts[parts.lowerBound].writes && merger.hasSuccess, to: output)
     }
 }
 

@@ -276,7 +276,7 @@ final class BlockingJob: GatewayJob {
             case .reply(let range):
                 let answer = stream.received[range]
                 if answer.isError {
-                    failure = .passed(answer.headLine.text)
+                    failure = GatewayError(reply: answer)
                 } else if answer.isNull {
                     nullReply = answer.array
                     if !wasTrying { deadline = .min }  // CLIENT UNBLOCK has ended the wait of the remote session.
@@ -368,7 +368,7 @@ final class BlockingJob: GatewayJob {
 
     private func write(to reply: ReplyBuffer, _ gateway: Gateway) {
         // Entries that a group has taken must reach the client, even if another group has failed.
-        if let failure, replies.isEmpty || !command.mayChangeAnything { return reply.error(gateway.text(of: failure)) }
+        if let failure, replies.isEmpty || !command.mayChangeAnything { return gateway.write(failure, to: reply) }
         guard replies.count <= 1 else { return writeStreams(to: reply) }
         if let only = replies.first ?? (deadline == nil ? nullReply : nil) { return only.withBytes(reply.append) }
         if let unblockingError { reply.error(unblockingError) } else { reply.nullArray() }

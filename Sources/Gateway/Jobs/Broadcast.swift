@@ -93,10 +93,9 @@ final class Broadcast: GatewayJob {
         guard exchange(client) else { return false }
         var replies = results.replies
         let isPartial = writes && attempts.values.contains { $0.reply?.withBytes { !$0.isError } == true }
-        let refusal =
-            isPartial ? replies.lazy.compactMap { $0.withBytes { $0.isError ? $0.headLine.text : nil } }.first : nil
-        if let error = failure ?? refusal.map(GatewayError.passed) {
-            reply.error(client.gateway.text(of: error, isPartial: isPartial))
+        let refusal = isPartial ? replies.first { $0.withBytes { $0.isError } } : nil
+        if let error = failure ?? refusal?.withBytes({ GatewayError(reply: $0) }) {
+            client.gateway.write(error, isPartial: isPartial, to: reply)
             return true
         }
         if replies.isEmpty { replies = [Array("-CLUSTERDOWN No node serves slots\r\n".utf8)] }

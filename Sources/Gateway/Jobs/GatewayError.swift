@@ -1,6 +1,7 @@
 // The errors that the entry node writes itself.
 
 package import ApusCluster
+internal import ApusProtocol
 internal import ApusTransactions
 
 enum GatewayError {
@@ -13,6 +14,10 @@ enum GatewayError {
     case unknownOutcome(reason: String)
     /// The error of an owner.
     case passed(String)
+    /// The error that a command has replied there. It may quote a key that is not UTF-8.
+    case replied([UInt8])
+
+    init(reply: Bytes) { self = .replied(reply.headLine.array) }
 
     var text: String {
         switch self {
@@ -21,6 +26,7 @@ enum GatewayError {
         case .unknownOutcome(let reason):
             "ERR The outcome of the write is unknown. It may or may not have been applied: \(reason)"
         case .passed(let text), .unsupported(let text): text
+        case .replied(let line): line.text
         }
     }
 
@@ -28,6 +34,8 @@ enum GatewayError {
 }
 
 extension Gateway {
+    private static let partialRemark = " (Other shards have applied their part of the command.)"
+
     /// The error for all clients while the cluster cannot have a gateway.
     package static func refusal(under map: SlotMap) -> String? {
         (map.hasLeftCluster ? "this node has left its cluster" : map.gatewayObstacle).map {
@@ -45,8 +53,14 @@ extension Gateway {
             guard !isPartial else { return text(of: .unknownOutcome(reason: reason)) }
             counters.timeoutCount += 1
         case .unknownOutcome: counters.unknownOutcomeCount += 1
-        case .passed(let text): if isPartial { return text + " (Other shards have applied their part of the command.)" }
+        case .passed, .replied: if isPartial { return error.text + Self.partialRemark }
         }
         return error.text
+    }
+
+    /// As `text(of:isPartial:)`, but keeps the bytes of an owner's reply.
+    func write(_ error: GatewayError, isPartial: Bool = false, to reply: ReplyBuffer) {
+        guard case .replied(let line) = error else { return reply.error(text(of: error, isPartial: isPartial)) }
+        line.withBytes { reply.error("", quoting: $0, isPartial ? Self.partialRemark : "") }
     }
 }
