@@ -6,6 +6,7 @@ import pytest
 
 from gateways import TAGS, SharedCluster, counter, fields, is_error, start_member
 from nodes import SLOTS, free_port
+from standbys import form
 from web import Web
 from wire import command, wait_for, wait_for_value
 
@@ -145,3 +146,23 @@ class TestObservation:
         assert counter(node, "forwarded_commands") == 1 and counter(node, "delay_usec") > 0
         assert float(metrics["forwarded_commands_total"]) == float(metrics["clients"]) == 1
         assert float(metrics["delay_seconds_total"]) > 0
+
+
+def test_idle_links_keep_no_room_for_their_largest_message(start):
+    """That memory counts towards `maxmemory`, and each of the workers has a link to each shard."""
+    entry = form(start, 3, spares=1, workers=8)[-1]
+
+    def write(value):
+        for _ in range(8):  # Each new connection goes to the next worker.
+            with entry.gateway.wire() as wire:
+                assert [wire.call("SET", tag, value) for tag in TAGS] == ["OK"] * 3
+
+    def allocated():
+        return int(fields(entry.call("INFO", "memory"))["allocator_allocated"])
+
+    write("small")
+    before = allocated()
+
+    write("x" * 2 * MEGABYTE)
+
+    wait_for(lambda: allocated() - before < 3 * MEGABYTE, 5)

@@ -68,6 +68,7 @@ final class IncomingLink {
 
     /// Called about ten times per second.
     func tick() {
+        multiplexer.trimBuffers()
         guard multiplexer.link != nil else { return }
         if isTrusted() { trustedAt = gateway.now }
         if gateway.now - heardAt > Self.doubtMilliseconds, exchange(&doubtedAt, with: heardAt) != heardAt {

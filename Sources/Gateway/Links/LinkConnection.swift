@@ -17,6 +17,16 @@ package protocol LinkConnection: AnyObject {
     func read(findsEnd: Bool) -> Int
     func take(byteCount: Int)
     func close()
+    /// Frees the room that large messages have left in empty buffers.
+    func trimBuffers()
+}
+
+extension LinkConnection {
+    package func trimBuffers() { output.trimIfEmpty() }
+}
+
+extension ReplyBuffer {
+    package func trimIfEmpty() { if isEmpty { clear(keeping: 16 << 10) } }
 }
 
 extension Link: LinkConnection {}

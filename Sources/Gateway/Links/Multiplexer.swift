@@ -98,6 +98,9 @@ final class Multiplexer {
         if let link, link.unsentByteCount > 0 { link.flush() }
     }
 
+    /// Each worker has links to all nodes. If each kept the room of its largest message, they would displace the keys.
+    func trimBuffers() { if let link { link.trimBuffers() } else { output.trimIfEmpty() } }
+
     private func serveQueue() {
         var servedCount = 0
         for end in queue where !isFull {

@@ -292,6 +292,7 @@ final class OutgoingLink {
             }
             if gateway.now - since > Self.openingMilliseconds { close(because: failure) }
         case .open(let multiplexer):
+            multiplexer.trimBuffers()
             guard multiplexer.link != nil else { return }
             let isRetiring =
                 greeting?.isOutdated == true || streams.isEmpty && gateway.now - usedAt > Self.unusedMilliseconds

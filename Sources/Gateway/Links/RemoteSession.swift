@@ -55,7 +55,7 @@ package final class RemoteSession: StreamEnd {
         let count = min(capacity, inbox.count)
         unsafe inbox.unsent[0..<count].copy(to: room)
         inbox.didSend(count)
-        if inbox.isEmpty { inbox.clear(keeping: 16 << 10) }
+        inbox.trimIfEmpty()
         return count
     }
 

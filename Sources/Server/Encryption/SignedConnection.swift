@@ -32,6 +32,11 @@ final class SignedConnection: LinkConnection {
     func take(byteCount: Int) { input.consume(byteCount) }
     func close() { link.close() }
 
+    func trimBuffers() {
+        output.trimIfEmpty()
+        link.trimBuffers()
+    }
+
     func flush() -> Int {
         var total = link.unsentByteCount > 0 ? link.flush() : 0
         while !output.isEmpty, link.unsentByteCount == 0, !isClosed {
