@@ -13,7 +13,9 @@
 #include "CSystem.h"
 
 /// jemalloc reads its options here. By default it caches blocks up to 32 KiB, which can add a megabyte for each thread.
-const char *malloc_conf = "tcache_max:1024";
+/// It would also keep freed pages for ten seconds, in an arena that other threads and the partitions do not use. So a
+/// node that replaces large values, or makes them cold, would need the memory of both the old and the new ones.
+const char *malloc_conf = "tcache_max:1024,dirty_decay_ms:1000";
 
 bool apus_survives_scheduling(void) {
     if (!apus_has_call_filter()) return true;
