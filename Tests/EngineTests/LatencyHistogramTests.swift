@@ -18,6 +18,16 @@ import Testing
         #expect(histogram.distribution.count(upTo: 1e9) == 10_000)
     }
 
+    @Test func `has memory only for the octaves in use, and keeps its counts as it grows`() {
+        let histogram = LatencyHistogram()
+        for ticks: UInt64 in [1100, 5000, 300] { histogram.record(ticks) }
+        #expect(histogram.kept.count == 5 * 16)
+
+        for ticks: UInt64 in [.max, 0] { histogram.record(ticks) }
+
+        #expect([20, 400, 1200, 6000, 1e20].map { histogram.distribution.count(upTo: $0) } == [1, 2, 3, 4, 5])
+    }
+
     @Test func `divides the duration of a batch among its calls`() {
         let histogram = LatencyHistogram()
         histogram.record(32_000, of: 32)
