@@ -178,6 +178,14 @@ final class Marker: ChangeMarker {
         }
     }
 
+    func didRename(_ former: ReplicationHistory, to history: ReplicationHistory) {
+        state.withLock { state in
+            guard let timeline = state.ownTimeline(in: former) else { return }
+            state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
+            requireNote(&state)
+        }
+    }
+
     /// A new replica needs a note, and cannot upload for its primary what came before it.
     func didBeginSnapshot() {
         state.withLock { state in

@@ -112,12 +112,16 @@ struct Spooler {
 
     private mutating func apply(_ mark: Mark, isOwn: Bool) {
         position.owner = mark.note?.owner ?? position.owner
-        if segment?.timeline != mark.timeline {
+        let isNew = segment?.timeline != mark.timeline
+        if isNew {
             close(forgettingLog: mark.timeline == 0)
             guard mark.timeline != 0 else { return }
             if isOwn { spool.releaseHeld() }
             segment = Segment(timeline: mark.timeline, isOwn: isOwn, offsets: mark.offset..<mark.offset)
-            position.add(Marker.Lineage(timeline: mark.timeline, history: mark.history))
+        }
+        let lineage = Marker.Lineage(timeline: mark.timeline, history: mark.history)
+        if isNew || position.lineages.last != lineage {
+            position.add(lineage)
             save(syncing: true)
         }
         advance(to: mark.time, wallTime: mark.wallTime)

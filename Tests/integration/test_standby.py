@@ -353,3 +353,17 @@ def test_the_time_of_an_idle_standby_reaches_the_end_of_the_archive(start, sourc
 
     end = archive.windows()[-1][1] * 1000
     wait_until(standby, lambda seen: int(seen["applied_time"]) >= end - 5)
+
+
+def test_a_new_replication_id_stops_neither_the_archive_nor_the_standby(start, archive):
+    source = start("apus", *archive.options, *DEBUG, "--appendonly", "yes")
+    archive.catch_up()
+    standby = start("apus", "--standby-of", archive.url)
+    catch_up(standby)
+
+    assert source.call("DEBUG", "CHANGE-REPL-ID") == "OK"
+    source.call("INCR", "a")
+    source.restart().call("INCR", "a")
+
+    assert catch_up(standby)["copies"] == "1" and standby.call("GET", "a") == b"2"
+    assert len(archive.windows()) == 1

@@ -386,7 +386,7 @@ enum DebugCommands {
         since: "4.0.0",
         scope: .everything
     ) { call throws(CommandError) in
-        call.node.storage.changeLog.renameHistory()
+        call.node.storage.changeLog.renameHistory(isIntact: true)
         call.reply.ok()
     }
 

@@ -484,7 +484,14 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     }
 
     /// Changes the replication ID, so that replicas need a snapshot.
-    package func renameHistory() { state.withLock { $0.history = ReplicationHistory() } }
+    ///
+    /// - Parameter isIntact: whether the log still gives the data, so that an archive can continue it.
+    package func renameHistory(isIntact: Bool = false) {
+        state.withLock { state in
+            let former = exchange(&state.history, with: ReplicationHistory())
+            if isIntact { state.marker?.didRename(former, to: state.history) }
+        }
+    }
 
     /// Forgets all changes and the history. All partitions must be locked.
     package func forget(_ executor: Executor) {

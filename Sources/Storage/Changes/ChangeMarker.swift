@@ -16,6 +16,8 @@ package protocol ChangeMarker: AnyObject, Sendable {
     func didJump(from end: Int64, to start: Int64)
     /// The next bytes come from another primary, which may write no marks.
     func didBranch(at offset: Int64)
+    /// The log goes on with the same data under another replication ID.
+    func didRename(_ former: ReplicationHistory, to history: ReplicationHistory)
     /// A snapshot begins here, so a reader may lack all that came before.
     func didBeginSnapshot()
 

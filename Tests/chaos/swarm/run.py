@@ -136,15 +136,7 @@ class Rounds:
             self._ledger.allow_evictions(until=time.time())
         failed_nodes, stale_tags = frozenset(effects.failed_nodes), frozenset(effects.stale_tags)
         disorder = self._check_order(Excuses(may_have_evicted, is_full or site.has_seen_oom, failed_nodes, stale_tags))
-        expected = Expectation(
-            self._ledger,
-            self._cache,
-            self._ballast_digests,
-            may_have_evicted,
-            span,
-            effects.history_break,
-            self._follower,
-        )
+        expected = Expectation(self._ledger, self._cache, self._ballast_digests, may_have_evicted, span, self._follower)
         chance = self._new_chance()
         findings = site.fleet.wait_until(lambda: Inspection(site, expected, chance).findings()) + effects.findings
         findings += disorder

@@ -1,7 +1,6 @@
 """Opens the copies of the data in a single server: the files of a node, a backup, and a time of the archive."""
 
 import contextlib
-import itertools
 import json
 import shutil
 import subprocess
@@ -57,14 +56,6 @@ def extract(site: Site, moment: float | None = None) -> Path:
     folder = _empty_folder(site, "extracted")
     run_tool("archive", "extract", site.deployment.archive_url, folder, "--to", f"{moment:.3f}" if moment else "latest")
     return folder
-
-
-def bridged(windows: list[tuple[float, float]], history_break: tuple[float, float] | None) -> list[tuple[float, float]]:
-    """Closes the gap that DEBUG CHANGE-REPL-ID leaves. Its timeline has no parent, so it counts from its first base."""
-    for index, ((first, end), (start, last)) in enumerate(itertools.pairwise(windows)):
-        if history_break and history_break[0] - 0.2 <= end <= history_break[1] + 0.2 and start - end < 5:
-            return [*windows[:index], (first, last), *windows[index + 2 :]]
-    return windows
 
 
 def wait_for_archive(site: Site) -> list[tuple[float, float]]:

@@ -33,7 +33,6 @@ class Expectation:
     may_have_evicted: bool
     #: The Unix times between which the clients have run with the faults.
     span: tuple[float, float]
-    history_break: tuple[float, float] | None
     follower: Follower | None
 
 
@@ -129,8 +128,7 @@ class Inspection:
     def _past(self) -> Iterator[str]:
         site, (start, end) = self._site, self._expected.span
         windows = copies.wait_for_archive(site)
-        bridged = copies.bridged(windows, self._expected.history_break)
-        has_gap = not any(first <= start and end <= last for first, last in bridged)
+        has_gap = not any(first <= start and end <= last for first, last in windows)
         if has_gap and site.draw.spool_bytes == AMPLE_SPOOL_BYTES:
             yield f"the archive has a gap between {start:.3f} and {end:.3f}: {windows}"
         for moment in sorted(self._chance.uniform(start, end) for _ in range(MOMENTS_PER_ROUND)):

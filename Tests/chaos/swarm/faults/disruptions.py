@@ -76,11 +76,8 @@ def resync(scene: Scene) -> None:
     scene.effects.failed_nodes.add(primary.name)
     new_history = [("DEBUG", "CHANGE-REPL-ID")] if scene.chance.random() < 0.7 else []
     scene.note(f"disconnect the replicas of {primary}{', with a new id' if new_history else ''}")
-    start = time.time()
     with contextlib.suppress(Unsettled):
         primary.pipeline([*new_history, ("CLIENT", "KILL", "TYPE", "replica")])
-    if new_history:
-        scene.effects.history_break = (start, time.time())
 
 
 def store_outage(scene: Scene) -> None:

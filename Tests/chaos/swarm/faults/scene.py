@@ -25,8 +25,6 @@ class Effects:
     failed_nodes: set[str] = field(default_factory=set)
     #: The hash tags whose reads a hand-over may have made stale.
     stale_tags: set[bytes] = field(default_factory=set)
-    #: The Unix times between which a primary was told to forget its history.
-    history_break: tuple[float, float] | None = None
     findings: list[Finding] = field(default_factory=list)
 
 
