@@ -7,6 +7,9 @@ from typing import Self
 
 from nodes import Node
 
+#: How many times as long as usual the server needs for its work, as under a sanitizer.
+SLOWDOWN = float(os.environ.get("APUS_TEST_SLOWDOWN", "1"))
+
 
 def cpu_waits(folders: list[str]) -> dict[str, float]:
     """Returns the seconds that each thread has spent in the kernel's run queues, by its folder in /proc."""
@@ -45,7 +48,7 @@ class Stopwatch:
         self.wall = time.monotonic() - self._began
         waits = {folder: wait - self._before.get(folder, 0) for folder, wait in self._waits().items()}
         self.server_wait = sum(wait for folder, wait in waits.items() if folder.startswith(self._tasks))
-        self.own = self.wall - sum(waits.values())
+        self.own = (self.wall - sum(waits.values())) / SLOWDOWN
 
     def _waits(self) -> dict[str, float]:
         return cpu_waits(["/proc/thread-self", *(f"{self._tasks}/{name}" for name in os.listdir(self._tasks))])

@@ -99,6 +99,26 @@ COLD = [
     cold("tiered", CHAOS),
 ]
 
+
+def sanitized(job: Job, *arguments: str) -> Job:
+    """Returns the job for servers under the thread sanitizer."""
+    name = f"races-{job.name}"
+    return replace(job, name=name, command=(*STEPS, "with_sanitizer", name, *job.command[len(STEPS) :], *arguments))
+
+
+def in_files(names: str) -> tuple[str, ...]:
+    return "-k", " or ".join(f"test_{name}.py" for name in names.split())
+
+
+#: These tests have work that threads share. The sanitizer makes a server many times slower, so fewer run at once.
+RACES = [
+    sanitized(FUZZ, "--workers", "4", "--reply-timeout", "120", "--seconds", "60"),
+    sanitized(
+        UNTIMED, "--quick", "-n2", *in_files("workers pubsub tracking blocking monitor users transactions saving")
+    ),
+    sanitized(cold("tiered", UNTIMED, "-n2", *in_files("transactions archive"))),
+]
+
 ARM64_SUITE = """unit/type/string unit/type/incr unit/type/list unit/type/set unit/type/hash unit/type/stream
     unit/keyspace unit/multi unit/sort unit/dump unit/bitops unit/bitfield unit/geo unit/scripting unit/functions"""
 ARM64 = [
@@ -124,7 +144,7 @@ PARTS: dict[str, tuple[list[Job], list[Job]]] = {
     "kubernetes": ([], [step("kubernetes", "kubernetes", PYTEST, PORTS)]),
     "arm64": ([BUILD_RELEASE, step("build-arm64", "build_for_arm64")], ARM64),
     "cold": ([BUILD_RELEASE], COLD),
-    "races": ([], [step("races", "races", "data race")]),
+    "races": ([step("build-races", "build_with_sanitizer")], RACES),
     "package": ([], [step("package", "package", "a key was stored")]),
     "upgrade": ([BUILD_RELEASE], UPGRADES),
     "redis-py": ([BUILD_RELEASE], [step("redis-py", "redis_py", "tests pass ")]),

@@ -147,23 +147,18 @@ two_processors() { PYTHONPATH=Tests/integration run_pytest 1800 Tests/arm64 -n 2
 
 kubernetes() { PYTHONPATH=Tests/integration run_pytest 1800 Tests/kubernetes "$@"; }
 
-# Runs the fuzzer, and the integration tests of work that threads share, under ThreadSanitizer. The last ones involve the
-# archive and the tier.
-races() {
-    local reports=$cache/test/races files=(workers pubsub tracking blocking monitor users transactions saving)
-    swift_build --sanitize=thread -Xswiftc -O -Xswiftc -gline-tables-only --scratch-path .build/races --product apus || return
-    rm -rf "$reports" && mkdir "$reports"
+build_with_sanitizer() {
+    swift_build --sanitize=thread -Xswiftc -O -Xswiftc -gline-tables-only --scratch-path .build/races --product apus
+}
+
+# with_sanitizer NAME STEP ... runs a step on servers under ThreadSanitizer, and also fails if they report a race.
+with_sanitizer() {
+    local reports=$cache/test/$1 status=0
+    rm -rf "$reports" && mkdir -p "$reports"
     export TSAN_OPTIONS="log_path=$reports/report suppressions=$root/Tests/fuzz/races.txt"
-    export APUS_SERVER="$root/.build/races/debug/apus server" APUS_TEST_WORKERS=4
-    local status=0 paths=("${files[@]/#/Tests/integration/test_}")
-    fuzz --workers 4 --reply-timeout 120 --seconds 60 || status=1
-    # This server is many times slower, so only the reports count, and not whether the tests pass.
-    run_pytest 3600 "${paths[@]/%/.py}" --quick --tb=line -n "$(nproc)" || true
-    with_cold_values tiered run_pytest 1800 Tests/integration/test_{transactions,archive}.py --tb=line -n 2 || true
-    local found
-    found=$(find "$reports" -type f -exec grep -h '^SUMMARY' {} + | sort | uniq -c) || true
-    [ -z "$found" ] || { printf '%s\nthe reports of these data races are in %s\n' "$found" "$reports" && return 1; }
-    echo "no data race was reported"
+    export APUS_SERVER="$root/.build/races/debug/apus server" APUS_TEST_WORKERS=4 APUS_TEST_SLOWDOWN=10
+    "${@:2}" || status=$?
+    if grep -rh '^SUMMARY' "$reports" | sort | uniq -c; then fail "error: the sanitizer's reports are in $reports"; fi
     return "$status"
 }
 
