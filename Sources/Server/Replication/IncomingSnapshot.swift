@@ -30,15 +30,15 @@ struct IncomingSnapshot {
     ///
     /// - Parameters:
     ///   - isStaged: whether they are stored beside the present data.
-    ///   - checkRoom: called before each piece.
-    func load(isStaged: Bool, checkRoom: () throws(LinkError) -> Void = { () throws(LinkError) in }) throws(LinkError) {
+    ///   - onPiece: called before each piece is loaded. It throws to give up.
+    func load(isStaged: Bool, onPiece: () throws(LinkError) -> Void = { () throws(LinkError) in }) throws(LinkError) {
         let keys = KeyLoader(link.storage, keepsExpired: true, isStaged: isStaged)
         defer { keys.waitForWorkers() }
         let loader = DumpLoader("the primary's snapshot", into: keys, link.storage, configuration)
         link.storage.loading.withLock { $0.totalBytes = download.byteCount ?? 0 }
         try receive { (bytes) throws(LinkError) in
             download.keepAlive()
-            try checkRoom()
+            try onPiece()
             do throws(LoadingFailure) { try loader.append(bytes) } catch { throw .loading(error) }
         }
         do throws(LoadingFailure) { try loader.finish() } catch { throw .loading(error) }

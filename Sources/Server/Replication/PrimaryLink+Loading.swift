@@ -70,8 +70,9 @@ extension PrimaryLink {
         defer { replication.cluster?.tell { $0.state.handle(.loaded(history: 0, offset: 0), at: $0.now) } }
         try replaceData { [self] in removeData($0) }
         defer { storage.endLoading() }
+        // The file must be loaded even if the link has stopped, because the old data are gone.
+        while lacksRoom, (try? freeRemovedValues()) == true { snapshot.keepAlive() }
         do throws(LinkError) {
-            while lacksRoom, try freeRemovedValues() { snapshot.keepAlive() }
             if let file { try snapshot.load(file) } else { try snapshot.load(isStaged: false) }
         } catch {
             // Clients must not see a part of the data.
