@@ -198,6 +198,11 @@ class Node:
 
         wait_for(is_linked, seconds, what=f"{self} follows its primary")
 
+    def wait_for_rewrite(self):
+        """After a full copy, a node refuses to end until its append-only file has a new base, as Redis does."""
+        rewriting = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
+        wait_for(lambda: not any(map(self.client().info("persistence").get, rewriting)), 30, what="the rewrite ends")
+
     def restart(self, sign=signal.SIGTERM, **arguments):
         self.stop(sign)
         return self.start(**arguments)

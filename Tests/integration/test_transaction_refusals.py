@@ -103,9 +103,7 @@ class TestSilentHome:
 def test_a_reset_node_has_no_locks_and_no_clients_on_its_gateway(start, workers):
     cluster = Cluster([start_member(start, "--appendonly", "yes", workers=workers) for _ in range(5)])
     leaving = cluster.replica(1)
-    # A node does not end before its log has a base.
-    rewriting = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    wait_for(lambda: not any(map(leaving.client().info("persistence").get, rewriting)), 30)
+    leaving.wait_for_rewrite()
     with cluster.connections:
         subscriber, consumer = cluster.connect(leaving), cluster.block(leaving, "BLPOP", "{a}jobs", 0)
         subscriber.call("SUBSCRIBE", "news")

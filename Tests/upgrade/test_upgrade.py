@@ -26,6 +26,10 @@ class Member(nodes.ClusterNode):
             patch.setattr(nodes, "APUS", command)
             return self.start()
 
+    def stop(self, *arguments):
+        self.wait_for_rewrite()
+        return super().stop(*arguments)
+
     def replication(self):
         return self.client().info("replication")
 

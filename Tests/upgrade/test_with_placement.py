@@ -42,9 +42,6 @@ def test_the_rule_changes_only_after_the_last_member_is_upgraded(add):
     change = partial(cluster.nodes[0].gateway.call, "CONFIG", "SET", NAME, 8)
     assert "until all members run" in change()
 
-    # A node does not end before its log has a base.
-    rewriting = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    wait_for(lambda: not any(map(cluster.nodes[3].client().info("persistence").get, rewriting)), 30)
     assert cluster.nodes[3].stop() == 0
     assert "until all members run" in change()
     cluster.nodes[3].start()
