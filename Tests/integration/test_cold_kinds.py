@@ -43,6 +43,9 @@ def frozen(start, workers):
 
 def write_documents(node, count=600):
     send(node, [("HSET", f"doc:{at}", "id", at, "body", ITEMS[at] * 20) for at in range(count)])
+    # A value that meets full buffers of the disk stays hot until the next command names it.
+    names = [f"doc:{at}" for at in range(count)]
+    wait_for(lambda: node.call("EXISTS", *names) and figure(node, "tiered_values") >= count)
     wait_for(lambda: figure(node, "tier_written_bytes") >= count * 4000)
 
 
