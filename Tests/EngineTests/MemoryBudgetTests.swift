@@ -50,6 +50,17 @@ import Testing
         #expect(budget.room == 0)
     }
 
+    @Test func `keeps clients from displacing the keys that were written since the last tick`() {
+        let budget = MemoryBudget()
+        budget.setLimit(1000)
+        budget.noteKeys()
+        budget.keysDidGrow(by: 900)
+
+        budget.clientsDidGrow(by: 5000)
+
+        #expect(budget.room == -20)
+    }
+
     @Test func `follows a lasting change of the process's own memory, but not a short one`() {
         let budget = MemoryBudget()
         budget.noteBase(10 << 20, isFirst: true)

@@ -104,6 +104,32 @@ def test_a_client_that_reads_nothing_evicts_few_keys(start, workers, words):
         assert node.call("DBSIZE") > 0.95 * before
 
 
+def test_a_burst_spares_the_keys_that_were_written_since_the_last_tick(start):
+    node = start("apus", *CACHE, "--enable-debug-command", "yes")
+    assert node.call("DEBUG", "PAUSE-CRON", 1) == "OK"
+    before = fill(node)
+    with node.wire() as silent:
+        silent.call("SUBSCRIBE", "news")
+
+        publish(node, 15)
+
+    assert node.call("DBSIZE") > 0.95 * before
+
+
+def test_short_messages_for_a_client_that_reads_nothing_evict_few_keys(start, workers):
+    node = start("apus", *CACHE, workers=workers)
+    before = fill(node)
+    with node.wire() as silent:
+        silent.call("SUBSCRIBE", "news")
+
+        for _ in range(30):
+            node.call("EVAL", "for _ = 1, 10000 do redis.call('PUBLISH', 'news', '0123456789') end", 0)
+        time.sleep(3)  # The server measures its memory once per second, and needs two results.
+
+        assert node.client().info("memory")["mem_clients_normal"] > 5 << 20
+        assert node.call("DBSIZE") > 0.95 * before
+
+
 def test_repeated_bursts_do_not_drain_the_cache(start):
     node = start("apus", *CACHE)
     before = fill(node)

@@ -139,7 +139,12 @@ public final class MemoryBudget: Sendable {
         3 * (queries.usedBytes + reads.usedBytes + (indexJobCount.load(ordering: .relaxed) > 0 ? indexBytes : 0))
     }
 
-    public func clientsDidGrow(by byteCount: Int) { clients.add(byteCount, ordering: .relaxed) }
+    public func clientsDidGrow(by byteCount: Int) {
+        // Otherwise, the keys that were written since the last tick would count as free memory.
+        if byteCount > 0, keys.load(ordering: .relaxed) > keptKeys.load(ordering: .relaxed) { noteKeys() }
+        clients.add(byteCount, ordering: .relaxed)
+    }
+
     public func moveBuffersDidGrow(by byteCount: Int) { moveBuffers.add(byteCount, ordering: .relaxed) }
 
     /// Updates the memory without keys, clients and waiting changes. The lower of the last two measurements counts, so

@@ -10,15 +10,20 @@ struct PushQueue {
     private var sentByteCount = 0
     /// The number of bytes that were not sent.
     private(set) var byteCount = 0
+    /// The memory of the messages that were not sent completely.
+    private var blockByteCount = 0
 
     /// Short messages are joined up to this size, so that one system call sends them.
     private static let joinedByteCount = 32 << 10
 
     var isEmpty: Bool { byteCount == 0 }
+    /// The memory beyond `byteCount`. For short messages, it is more than their bytes.
+    var overheadByteCount: Int { blockByteCount + messages.capacity * MemoryLayout<[UInt8]>.stride - byteCount }
 
     mutating func append(_ message: [UInt8]) {
         messages.append(message)
         byteCount += message.count
+        blockByteCount += message.blockByteCount
     }
 
     /// Lends the next bytes to `body`. The queue must not be empty.
@@ -44,7 +49,9 @@ struct PushQueue {
         guard !isEmpty else { return removeAll() }
         sentByteCount += count
         while sentByteCount >= messages[firstIndex].count {
-            sentByteCount -= exchange(&messages[firstIndex], with: []).count
+            let message = exchange(&messages[firstIndex], with: [])
+            sentByteCount -= message.count
+            blockByteCount -= message.blockByteCount
             firstIndex += 1
         }
         if firstIndex > messages.count / 2 { messages.removeFirst(exchange(&firstIndex, with: 0)) }
@@ -60,6 +67,11 @@ struct PushQueue {
 
     mutating func removeAll() {
         messages.removeAll(keepingCapacity: messages.capacity <= 64)
-        (firstIndex, sentByteCount, byteCount) = (0, 0, 0)
+        (firstIndex, sentByteCount, byteCount, blockByteCount) = (0, 0, 0, 0)
     }
+}
+
+extension [UInt8] {
+    /// The size of the allocation, which begins with a header of 32 bytes.
+    fileprivate var blockByteCount: Int { 32 + capacity }
 }

@@ -17,7 +17,7 @@ extension Client {
         if isEncrypted, !isReplica { sum += TLSConnection.ownByteCount }
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }
-        if hasOutput { sum += transport.tls?.bufferByteCount ?? 0 }
+        if hasOutput { sum += pushes.overheadByteCount + (transport.tls?.bufferByteCount ?? 0) }
         if let transaction { sum += transaction.byteCount }
         for watch in watches { sum += watch.byteCount }
         return sum
