@@ -1,8 +1,8 @@
 """Counts instructions, allocations and reference counting per command with callgrind.
 
-The cost of a command is the difference between two runs with different numbers of commands. Commands are sent in
-batches of 32 over one connection. The counts of Apus depend neither on other processes nor on chance, because they
-leave out `TIMED_FUNCTIONS`, and its hash tables get a fixed seed.
+The cost of a command is the difference between two intervals of a running server, one with commands and one without.
+Commands are sent in batches of 32 over one connection. The counts of Apus depend neither on other processes nor on
+chance, because they leave out the start, the end and `TIMED_FUNCTIONS`, and its hash tables get a fixed seed.
 
     instructions.py [--collections] [--profile] [SERVER ...]
 
@@ -48,6 +48,10 @@ TIMED_FUNCTIONS = {
 APUS_OPTIONS = ["--hash-seed", "instructions", "--hz", "1", "--enable-debug-command", "local"]
 #: Callgrind toggles its counting at each timed function, so it would count one that another calls. Paused ticks call none.
 PAUSE_TICKS = ["DEBUG", "PAUSE-CRON", "1"]
+#: Valgrind runs one thread at a time, so a thread that meets a lock of jemalloc always spins to the end.
+WITHOUT_PURGING_THREAD = ["--jemalloc-bg-thread", "no"]
+#: This request ends an interval. Each server then calls this function, at which callgrind writes and resets its counts.
+MARK, MARK_FUNCTION = ["INFO", "cpu"], "*getrusage*"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -123,7 +127,7 @@ COLLECTIONS = [
 
 @dataclasses.dataclass
 class Counts:
-    """The counts of a run or of a command. They may be fractions if they are means."""
+    """The counts of an interval or of a command. They may be fractions if they are means."""
 
     instructions: float
     allocations: float
@@ -147,8 +151,7 @@ def measure(command_line, commands=COMMANDS):
         line = [str(stripped), *command_line[1:]]
         if is_apus(line):
             check_timed_functions(stripped)
-        base = run(line, folder, commands, None)
-        return {command.name: per_command(run(line, folder, commands, command), base) for command in commands}
+        return run(line, folder, commands)
 
 
 def is_apus(line):
@@ -174,13 +177,13 @@ def per_command(counts, base):
     )
 
 
-def run(line, folder, commands, command):
-    """Returns the counts of one server process, which warms up with `commands`, and then repeats `command` if given."""
+def run(line, folder, commands):
+    """Starts a server, warms it up with all commands, and returns the counts of each by its name."""
     out = folder / "callgrind.out"
     port = free_port()
-    options = ["--port", str(port), "--save", "", "--appendonly", "no", "--dir", str(folder)]
+    options = ["--port", str(port), "--save", "", "--appendonly", "no", "--dir", str(folder), *WITHOUT_PURGING_THREAD]
     options += ["--slowlog-log-slower-than", "10000000"]  # On a busy machine, commands would be logged as slow.
-    valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}"]
+    valgrind = ["valgrind", "--tool=callgrind", f"--callgrind-out-file={out}", f"--dump-before={MARK_FUNCTION}"]
     valgrind += ["--dump-instr=yes", "--dump-line=no", "--compress-pos=no"]
     if is_apus(line):
         options += APUS_OPTIONS
@@ -189,7 +192,6 @@ def run(line, folder, commands, command):
     with log.open("w") as output:
         process = subprocess.Popen(valgrind + line + options, stdout=output, stderr=subprocess.DEVNULL)
     try:
-        # Waits for the end of loading, because retries of an earlier command would distort the counts.
         wait_for(lambda: "Ready to accept" in log.read_text(), seconds=DEADLINE, what="the server has loaded its data")
         with connect(port, process) as connection:
             if is_apus(line):
@@ -198,14 +200,30 @@ def run(line, folder, commands, command):
                 for request in each.setup:
                     exchange(connection, [request], 1)
                 send(connection, each, WARMING_BATCHES)
-            if command:
-                send(connection, command, BATCHES)
-        process.terminate()
-        process.wait(DEADLINE)
+            # The first interval has the start, and the second one the rest of the first INFO.
+            *_, base = [end_interval(connection, out) for _ in range(3)]
+            counts = {}
+            for each in commands:
+                send(connection, each, BATCHES)
+                counts[each.name] = per_command(end_interval(connection, out), base)
+            return counts
     finally:
         process.kill()
         process.wait()
-    return read_counts(out)
+
+
+def end_interval(connection, out):
+    """Returns the counts since the last call."""
+    connection.sendall(encoded(MARK).encode())
+    with connection.makefile("rb") as reply:
+        reply.read(int(reply.readline()[1:]) + 2)
+    dumps = list(out.parent.glob(f"{out.name}.*"))
+    if not dumps:
+        raise RuntimeError(f"the server has not called {MARK_FUNCTION} for {' '.join(MARK)}")
+    counts = read_counts("".join(dump.read_text(errors="replace") for dump in dumps))
+    for dump in dumps:
+        dump.unlink()
+    return counts
 
 
 def connect(port, process):
@@ -243,13 +261,13 @@ def encoded(words):
     return f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words)
 
 
-def read_counts(path):
+def read_counts(text):
     """Reads the format of callgrind: `fn=` starts a function, and lines with an address and a cost follow. The line
     after `calls=` has the cost of the called function.
     """
     names, costs = {}, collections.defaultdict(collections.Counter)
     entries, function, called, is_called = collections.defaultdict(set), "", "", False
-    for line in path.read_text(errors="replace").splitlines():
+    for line in text.splitlines():
         if match := re.match(r"(c?fn)=\((\d+)\)(?: (.*))?", line):
             kind, number, name = match.groups()
             if name:
