@@ -372,3 +372,17 @@ def test_a_replica_in_a_cluster_has_the_right_slots_and_can_be_elected_while_it_
     assert keys() == (KEYS - 2,) * 3
     assert replica.call("GET", "{a}4") == b"new"
     replica.wait_for_log("The old data stay")
+
+
+def test_a_change_to_swapdb_keeps_the_old_data_after_a_file_has_failed(start, tmp_path):
+    primary = start("apus", *OPTIONS)
+    replica = start("apus", *SLOWLY, "--repl-diskless-load", "disabled", "--enable-protected-configs", "yes")
+    assert primary.call("DEBUG", "POPULATE", KEYS, "key", SIZE) == replica.call("SET", "old", 1) == "OK"
+    assert replica.call("CONFIG", "SET", "dir", tmp_path) == "OK"
+    tmp_path.rmdir()
+    assert replica.call("REPLICAOF", *primary.address) == "OK"
+    replica.wait_for_log("Replication: open")
+
+    assert replica.call("CONFIG", "SET", "repl-diskless-load", "swapdb") == "OK"
+
+    wait_for(lambda: is_staging(replica), what="the replica loads beside its old data")

@@ -48,7 +48,9 @@ struct IncomingSnapshot {
     func store() throws(LinkError) -> ReplacementFile {
         let name = "temp-\(getpid()).\(Clock.unixMilliseconds()).rdb"
         let file = ReplacementFile(configuration.dumpPath, temporaryName: name, listedIn: link.storage.incompleteFiles)
-        defer { if file.failure != nil { link.fallbackLoading.withLock { $0 = .withoutFile } } }
+        // With another mode, the failure must not affect a later change to `swapdb`, which may have room for both.
+        let isFallback = configuration.snapshotLoading == .besideOldData
+        defer { if isFallback, file.failure != nil { link.fallbackLoading.withLock { $0 = .withoutFile } } }
         try receive { (bytes) throws(LinkError) in
             file.write(bytes)
             if let failure = file.failure { throw .system(failure) }
