@@ -141,6 +141,8 @@ final class Follower {
         -> CopyTime.Moment
     {
         guard var known = sourceCopy.take(), known.mayInclude(wanted.time, of: reader) else { return wanted }
+        // If the search fails, a retry must not rebuild the same partial data. A later time may lie beyond the failure.
+        if wanted.time == known.start { sourceCopy = known }
         let end = try known.findEnd(in: reader, within: limit)
         sourceCopy = known
         guard let end else { throw PartialCopy() }

@@ -1,8 +1,11 @@
 """A switch loses no write, and a promotion stops the former source."""
 
+import os
 import re
 import shutil
 import signal
+import time
+from pathlib import Path
 
 import pytest
 
@@ -253,3 +256,26 @@ def test_a_standby_goes_on_if_a_failover_takes_its_source_back_into_a_copy(start
     heir.call("CONFIG", "SET", "maxmemory", 0)
     east.node.call("SET", "a", 2)
     wait_for_value(b"2", lambda: north.node.call("GET", "a"), 60)
+
+
+def test_a_standby_does_not_read_a_lost_copy_of_its_source_again_and_again(start, tmp_path):
+    def read_bytes():
+        return int(Path(f"/proc/{north.node.process.pid}/io").read_text().split()[1])
+
+    east, west, north = chain(start, tmp_path)
+    east.node.call("SET", "large", os.urandom(4 << 20))
+    wait_for_value(1, lambda: north.node.call("EXISTS", "large"), 30)
+    stall_a_copy(east, west, north)
+    west.node.kill()
+    (west.node.folder / "dump.rdb").unlink(missing_ok=True)
+    west.node.start()
+    fails(north.node, "have begun anew")
+    before = read_bytes()
+
+    time.sleep(4.5)  # The standby tries again every two seconds.
+
+    assert read_bytes() - before < 4 << 20
+    catch_up(west.node)
+    west.archive.catch_up()
+    tool.run("standby", north.node, "--force", "--yes")
+    assert catch_up(north.node)["copies"] == "2"
