@@ -199,7 +199,10 @@ final class Marker: ChangeMarker {
         clock.observe(mark.time)
         markedTime.store(0, ordering: .releasing)
         state.withLock { state in
-            state.lineage = mark.timeline == 0 ? nil : Lineage(timeline: mark.timeline, history: mark.history)
+            // After DEBUG CHANGE-REPL-ID on its primary, a replica keeps the former ID until its next full copy.
+            if state.lineage?.timeline != mark.timeline {
+                state.lineage = mark.timeline == 0 ? nil : Lineage(timeline: mark.timeline, history: mark.history)
+            }
             (state.origin, state.predecessor, state.owner) = (nil, nil, mark.note?.owner ?? state.owner)
             state.clockLead = clock.time() - mark.time
             if let note = mark.note { state.followsOwner = !note.claim.owned.isEmpty }
