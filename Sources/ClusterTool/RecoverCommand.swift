@@ -81,7 +81,8 @@ struct Recover: ClusterCommand {
             guard case let url = try from ?? cluster.setting("archive-url"), !url.isEmpty else { return nil }
             return ArchiveSource(try store.settings(for: url, of: cluster), at: time, space, terminal)
         }
-        (recovery.namesSource, recovery.discardsLostSlots) = (from != nil, withoutData)
+        (recovery.namesSource, recovery.namesTime) = (from != nil, to != "latest")
+        recovery.discardsLostSlots = withoutData
         (recovery.flushes, recovery.allowsEvictions) = (flush, allowEvictions)
         try consent.carryOut(cluster.recovering(recovery, terminal), terminal)
     }

@@ -164,7 +164,10 @@ package struct ArchiveReader {
         guard faults.isEmpty else { throw failure("The archive has \(counted(faults.count, "bad object")).") }
         let manifest = try extract(wanted, into: nil)
         if case .latest = wanted, gapCount > 0 {
-            throw failure("The archive has \(counted(gapCount, "gap")), in which objects are missing.")
+            throw failure(
+                "The archive has \(counted(gapCount, "gap")), in which objects are missing or a shard was lost. "
+                    + "The newest time can be restored."
+            )
         }
         return (names.count, manifest)
     }

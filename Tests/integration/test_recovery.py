@@ -88,6 +88,28 @@ def test_new_nodes_replace_a_whole_cluster_and_continue_its_archive(start, tmp_p
     assert cluster.archive.restore(start("apus")).call("MGET", *TAGS) == [b"new"] * 3
 
 
+def test_new_nodes_that_have_adopted_the_archive_too_early_recover_an_earlier_time(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    store(cluster, "old")
+    before = f"{moment():.3f}"
+    cluster.archive.catch_up()
+    kill(*cluster.nodes)
+    cluster.start_all()
+    wait_for(lambda: b"`apus cluster recover` brings" in cluster.call(cluster.nodes[0], "INFO", "archive"), 30)
+    for node in cluster.nodes:
+        (node.folder / "archive-spool/adopt").touch()
+    cluster.archive.catch_up()
+
+    assert "name an earlier time with --to" in cluster.run("recover", "--yes").stdout
+    cluster.run("recover", "--yes", "--to", before)
+
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
+    assert "no keys are restored" in cluster.run("recover", "--yes", "--to", before).stdout
+    store(cluster, "new")
+    assert "a shard was lost" in cluster.archive.run("verify", code=1).stderr
+    assert "they give 3 keys" in cluster.archive.run("verify", "--to", before).stdout
+
+
 def test_it_refuses_while_the_cluster_can_heal_itself(start, tmp_path):
     cluster = Recommended(start, tmp_path, 1)
     kill(cluster.shard("{b}")[0])

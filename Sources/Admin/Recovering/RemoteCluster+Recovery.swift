@@ -13,6 +13,8 @@ package struct RecoveryOptions {
     let openSource: () throws -> (any RecoverySource)?
     /// Whether the operator has named the source.
     package var namesSource = false
+    /// Whether the operator has named a moment of the archive.
+    package var namesTime = false
     /// Whether lost slots go on empty.
     package var discardsLostSlots = false
     /// Whether a new cluster gives up the keys that it has got so far.
@@ -34,7 +36,17 @@ extension RemoteCluster {
                         + "nothing was changed. Start these nodes again, or take them out with `apus cluster remove`."
                 )
             }
-            return Change(plan: []) { _ in }
+            var change = Change(plan: []) { _ in }
+            if survey.keyCount == 0 {
+                change.remarks = [
+                    "The cluster has no keys. To restore them, name an earlier time with --to, or --from FOLDER."
+                ]
+            } else if options.namesTime || options.namesSource {
+                change.remarks = [
+                    "No slot is lost, so no keys are restored. `apus cluster restore` loads earlier ones."
+                ]
+            }
+            return change
         }
         guard begun?.slots.isEmpty != false || begun?.time != 0 || options.namesSource || options.discardsLostSlots
         else {
@@ -185,7 +197,7 @@ extension RemoteCluster {
             survey = try self.survey()
             return survey.isRefusedByArchive || !survey.owners.allSatisfy { $0.info["archive_status"] == "starting" }
         }
-        guard survey.keyCount > 0 else { return survey.isRefusedByArchive || options.namesSource }
+        guard survey.keyCount > 0 else { return survey.isRefusedByArchive || options.namesSource || options.namesTime }
         guard survey.isRefusedByArchive else {
             guard options.flushes else { return false }
             throw AdminError(

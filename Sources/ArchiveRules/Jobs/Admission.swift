@@ -53,7 +53,12 @@ package struct Admission: Sendable {
                 && (name.node == nil || [writer, name.owner].contains(identity.owner))
         let isOriginal =
             (!isKnown || identity.isOriginal(inode: site.spoolInode)) && token.map(identity.hasWritten) != false
-        guard isOwner || hasConsent else { throw site.refusal("The archive belongs to another server or cluster.") }
+        guard isOwner || hasConsent else {
+            let remedy = name.node == nil ? "`apus archive extract`" : "`apus cluster recover`"
+            throw site.refusal(
+                "The archive belongs to another server or cluster. If that one is lost, \(remedy) brings its data back."
+            )
+        }
         guard isOriginal || hasConsent else {
             throw site.refusal("This node is a copy of one that writes into the archive.")
         }

@@ -97,7 +97,8 @@ package enum StoreJob: Sendable {
 extension ArchiveSite {
     func refusal(_ reason: String) -> ArchiveError {
         ArchiveError(
-            "\(reason) Give this node an archive-url of its own. If it is the rightful writer, create the file \(consentPath)."
+            "\(reason) To keep this node apart, give it an archive-url of its own. If it already has the data with "
+                + "which the archive must go on, create the file \(consentPath)."
         )
     }
 }
