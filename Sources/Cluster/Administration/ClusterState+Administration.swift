@@ -58,7 +58,7 @@ extension ClusterState {
         }
         guard index != .myself else { throw .cannotForgetMyself }
         guard index != core.myself.replicaOf else { throw .cannotForgetPrimary }
-        core.log(.notice, "An administrator has removed node \(id)")
+        core.log(.notice, "Removing node \(id) at the request of CLUSTER FORGET or of the autopilot")
         removeMember(index, blockingFor: core.configuration.blacklistTime)
         RollExchange.overrule(includesSilent: false, &lease, &core)
         if everywhere { Removals.removeEverywhere(id, &core) }

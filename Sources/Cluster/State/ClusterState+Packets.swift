@@ -305,7 +305,7 @@ extension ClusterState {
                 at: core.now
             )
         else { return }
-        core.log(.notice, "Removing node \(id), because an administrator has removed it on another node")
+        core.log(.notice, "Removing node \(id), because another member has removed it")
         removeMember(index, blockingFor: time)
     }
 
