@@ -31,6 +31,11 @@ def fill(wire, keys):
     assert wire.call("MSET", *itertools.chain.from_iterable((key, key) for key in keys)) == "OK"
 
 
+def owner_of(key, node):
+    slot = slot_of(key)
+    return next((owner[2] for first, last, owner, *_ in node.call("CLUSTER", "SLOTS") if first <= slot <= last), None)
+
+
 class Scan:
     """A scan that a test interrupts."""
 
@@ -161,6 +166,9 @@ class TestCommands:
         assert cluster.primaries[1].gateway.call("SET", "{b}", "theirs") == "OK"
 
         assert not wire.pipeline([("MULTI",), ("SET", "{b}", "ours"), ("EXEC",)])[2]
+        # A new watch also fails if it begins before the entry node has learned of the new owner.
+        owner = cluster.source("{b}").id.encode()
+        wait_for_value(owner, lambda: owner_of("{b}", cluster.primaries[2]))
         assert wire.pipeline([("WATCH", "{b}"), ("MULTI",), ("GET", "{b}"), ("EXEC",)])[3] == [b"theirs"]
 
     def test_wait_counts_the_replicas_of_all_shards(self, cluster):
