@@ -51,7 +51,7 @@ class Browser:
     def open(self, url: str) -> None:
         self._read_log()
         self.send("/url", url=url)
-        # Chromium cancels its requests whenever another test adds a network interface.
+        # Chromium cancels its requests whenever a network interface of the machine changes.
         while any("ERR_NETWORK_CHANGED" in entry["message"] for entry in self._read_log()):
             self.send("/refresh")
 

@@ -1,9 +1,21 @@
-"""Runs each server in its own network namespace, so that a test can disconnect it. A bridge joins the namespaces."""
+"""Runs each server in its own network namespace, so that a test can disconnect it. A bridge joins the namespaces.
 
+The test and the bridge are in a further namespace, so the interfaces of the machine never change. Chromium cancels all
+its requests when they do, which would fail the tests of the console.
+"""
+
+import ctypes
 import os
 import subprocess
 
 import pytest
+
+CLONE_NEWNET = 0x40000000
+
+
+def call_libc(name, *arguments):
+    if getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments) != 0:
+        raise OSError(f"{name}: {os.strerror(ctypes.get_errno())}")
 
 
 def ip(*words):
@@ -15,23 +27,43 @@ def ip(*words):
 class Network:
     """Hosts with one address each. They can reach one another, and the test can reach them, until they are
     disconnected.
+
+    Within `with`, the present thread and the threads and processes that it starts reach nothing else.
     """
 
     count = 0
+    # This range is reserved for tests of network devices (RFC 2544).
+    prefix = "198.18.0"
 
     def __init__(self):
         Network.count += 1
         self.name = f"ap{os.getpid() % 100000}{Network.count}"
-        # This range is reserved for tests of network devices (RFC 2544).
-        self.prefix = f"198.{18 + Network.count % 2}.{os.getpid() % 256}"
         self.hosts = []
+        self._former_namespace = None
+
+    def __enter__(self):
         try:
+            self._enter_namespace()
+            ip("link", "set", "lo", "up")
             ip("link", "add", self.name, "type", "bridge")
             ip("address", "add", f"{self.prefix}.254/24", "dev", self.name)
             ip("link", "set", self.name, "up")
         except OSError as error:
-            self.remove()
+            self.__exit__()
             pytest.skip(f"no network namespaces here: {error}")
+        return self
+
+    def __exit__(self, *_):
+        for host in self.hosts:
+            host.remove()
+        if self._former_namespace:
+            with self._former_namespace as namespace:
+                call_libc("setns", namespace.fileno(), CLONE_NEWNET)
+
+    def _enter_namespace(self):
+        with open("/proc/thread-self/ns/net", "rb") as present:
+            call_libc("unshare", CLONE_NEWNET)
+            self._former_namespace = open(os.dup(present.fileno()), "rb")
 
     def add_host(self):
         host = Host(self, len(self.hosts) + 1)
@@ -45,11 +77,6 @@ class Network:
         node = start(kind, "--protected-mode", "no", *options, cluster=True, start=False, **keywords)
         node.host, node.prefix, node.network_host = host.address, host.runner, host
         return node.start()
-
-    def remove(self):
-        for host in self.hosts:
-            host.remove()
-        subprocess.run(["ip", "link", "delete", self.name], capture_output=True)
 
 
 class Host:

@@ -189,8 +189,7 @@ def test_one_peer_cannot_occupy_all_threads(node):
 
 @pytest.mark.not_in_sample
 def test_protected_mode_applies_to_the_address_of_the_peer(start):
-    network = Network()
-    try:
+    with Network() as network:
         node = start_with_web(partial(network.start_node, start), "--protected-mode", "yes", "--http-bind", "*")
         web = replace(node.web, host=node.host)
         assert [web.get(path).status for path in ("/healthz", "/", "/metrics")] == [200, 403, 403]
@@ -199,5 +198,3 @@ def test_protected_mode_applies_to_the_address_of_the_peer(start):
             [*node.prefix, "redis-cli", "-p", str(node.port), "CONFIG", "SET", "requirepass", "word"], check=True
         )
         assert web.log_in(password="word").run("PING") == "PONG"
-    finally:
-        network.remove()

@@ -92,18 +92,14 @@ class TestFaults:
     @pytest.fixture(scope="class")
     def clusters(self, lasting):
         """The mixed cluster, and a cluster of Redis and Valkey for comparison."""
-        networks = []
 
         def make(kinds):
-            network = Network()
-            networks.append(network)
             nodes = [network.start_node(lasting, kind) for kind in kinds]
             join(nodes)
             return nodes
 
-        yield make(MIXED), make(WITHOUT_APUS)
-        for network in networks:
-            network.remove()
+        with Network() as network:
+            yield make(MIXED), make(WITHOUT_APUS)
 
     @pytest.mark.parametrize("fault", [kill, stop, disconnect], ids=lambda fault: fault.__name__)
     def test_nodes_of_every_kind_are_marked_as_failed_and_then_return(self, request, clusters, fault):

@@ -70,9 +70,8 @@ def shard(start, workers):
 
 @pytest.fixture
 def network():
-    network = Network()
-    yield network
-    network.remove()
+    with Network() as network:
+        yield network
 
 
 def test_replies_wait_until_a_replica_has_the_change(shard):
