@@ -352,3 +352,8 @@ def slot_owners(node):
     """Returns the slots with the ports of their owners, according to this node."""
     slots = node.call("CLUSTER", "SLOTS")
     return tuple(sorted((first, last, primary[1]) for first, last, primary, *_ in slots))
+
+
+def owner_of(node, slot):
+    """Returns the port of the slot's owner according to this node, or None."""
+    return next((port for first, last, port in slot_owners(node) if first <= slot <= last), None)

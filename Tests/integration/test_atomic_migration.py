@@ -14,7 +14,7 @@ import pytest
 import redis
 
 from cluster_load import Load, Writer
-from nodes import join, slot_owners, wait_for_cluster
+from nodes import join, owner_of, wait_for_cluster
 from wire import command, wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -52,11 +52,6 @@ def wait_for_end(*nodes, seconds=60):
     """Waits until no node has a running migration, and returns the states of the newest ones."""
     wait_for(lambda: all(each["state"] in FINAL for node in nodes for each in migrations(node)), seconds, what="the migrations have ended")
     return [state(node) for node in nodes]
-
-
-def owner_of(node, slot):
-    """Returns the port of the owner."""
-    return next(port for first, last, port in slot_owners(node) if first <= slot <= last)
 
 
 def fill(node, count, size=10):

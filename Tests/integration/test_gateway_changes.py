@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from gateways import TAGS, ReadOnly, Repeater, SharedCluster, counter, is_error, slot_of, start_member
+from nodes import owner_of
 from replicas import contents
 from shards import form, is_primary
 from wire import command, wait_for, wait_for_value
@@ -29,11 +30,6 @@ def cluster(shared, request):
 
 def fill(wire, keys):
     assert wire.call("MSET", *itertools.chain.from_iterable((key, key) for key in keys)) == "OK"
-
-
-def owner_of(key, node):
-    slot = slot_of(key)
-    return next((owner[2] for first, last, owner, *_ in node.call("CLUSTER", "SLOTS") if first <= slot <= last), None)
 
 
 class Scan:
@@ -167,8 +163,7 @@ class TestCommands:
 
         assert not wire.pipeline([("MULTI",), ("SET", "{b}", "ours"), ("EXEC",)])[2]
         # A new watch also fails if it begins before the entry node has learned of the new owner.
-        owner = cluster.source("{b}").id.encode()
-        wait_for_value(owner, lambda: owner_of("{b}", cluster.primaries[2]))
+        wait_for_value(cluster.source("{b}").port, lambda: owner_of(cluster.primaries[2], slot_of("{b}")))
         assert wire.pipeline([("WATCH", "{b}"), ("MULTI",), ("GET", "{b}"), ("EXEC",)])[3] == [b"theirs"]
 
     def test_wait_counts_the_replicas_of_all_shards(self, cluster):

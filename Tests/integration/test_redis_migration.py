@@ -14,7 +14,7 @@ import tool
 from boxed import KINDS_OF_REDIS
 from certificates import Authority
 from cluster_load import Load, Writer
-from nodes import free_port, join, slot_owners, wait_for_cluster
+from nodes import free_port, join, owner_of, wait_for_cluster
 from wire import Error, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -79,10 +79,6 @@ def finish(source, target, identifier):
 
 def move(source, target, *ranges):
     return finish(source, target, begin(target, *ranges))
-
-
-def owner_of(node, slot):
-    return next(port for first, last, port in slot_owners(node) if first <= slot <= last)
 
 
 def stored_count(node):
