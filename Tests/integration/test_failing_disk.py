@@ -185,6 +185,39 @@ def test_a_failed_rewrite_loses_nothing(disk):
         assert counted(node) >= written, f"call {number}"
 
 
+def fail_a_rewrite(node):
+    """The next automatic rewrite is then a minute away."""
+    obstacle = node.folder / "appendonlydir" / f"temp-rewriteaof-bg-{node.process.pid}.aof"
+    obstacle.mkdir(parents=True)
+    node.call("BGREWRITEAOF")
+    wait_for(lambda: b"aof_last_bgrewrite_status:err" in node.call("INFO", "persistence"))
+    obstacle.rmdir()
+
+
+def test_the_pause_after_a_failed_rewrite_does_not_delay_a_log_that_is_switched_on(start):
+    node = start("apus")
+    fail_a_rewrite(node)
+
+    assert node.call("CONFIG", "SET", "appendonly", "yes") == "OK"
+
+    wait_for(lambda: b"aof_rewrites:1" in node.call("INFO", "persistence"))
+
+
+def test_the_pause_after_a_failed_rewrite_does_not_prolong_a_refusal_of_writes(disk):
+    machine = disk(*LOG)
+    node = machine.node
+    machine.start()
+    fail_a_rewrite(node)
+
+    machine.number = 2  # The sync after the write.
+    machine.fail()
+    count(node, 1)
+    wait_for(lambda: "AOF file: fsync" in node.log())
+    machine.repair()
+
+    write_again(node)
+
+
 def test_the_log_can_be_switched_on_again_after_a_failure(disk, tmp_path):
     machine = disk(*LOG[2:])
     node = machine.node

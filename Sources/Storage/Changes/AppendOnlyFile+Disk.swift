@@ -47,6 +47,8 @@ struct DiskState {
 
 extension AppendOnlyFile {
     private static let second: Int64 = 1_000_000_000
+    /// The pause between rewrites after a failed sync.
+    private static let repairIntervalMilliseconds: Int64 = 1000
 
     /// The loop of the disk thread.
     func run() {
@@ -203,6 +205,9 @@ extension AppendOnlyFile {
     private func noteFailedSync() {
         report(SystemError("fsync"))
         disk.unreliableSequence = disk.sequence
+        // Writes are refused until a rewrite succeeds, so the long pause after an earlier failure ends.
+        let latest = Clock.steadyMilliseconds() + Self.repairIntervalMilliseconds
+        status.withLock { $0.nextAutomaticRewrite = min($0.nextAutomaticRewrite, latest) }
     }
 
     private func dropWrites() {
@@ -282,7 +287,8 @@ extension AppendOnlyFile {
                 let delay = min(60, Int64(1) << min(6, status.failureCount)) * (status.hasLostBase ? 1000 : 60_000)
                 status.hasRewriteFailed = true
                 status.needsFirstBase = status.isOn && !status.hasBase
-                status.nextAutomaticRewrite = now + (disk.unreliableSequence == nil ? delay : 1000)
+                status.nextAutomaticRewrite =
+                    now + (disk.unreliableSequence == nil ? delay : Self.repairIntervalMilliseconds)
                 status.failureCount += 1
             }
         }

@@ -68,7 +68,9 @@ extension AppendOnlyFile {
         let isOn = status.withLock { $0.isOn }
         if configuration.isAppendOnly, !isOn {
             // The snapshot must lock all partitions itself, so it starts after the running command.
-            status.withLock { ($0.isOn, $0.hasBase, $0.needsFirstBase) = (true, false, true) }
+            status.withLock {
+                ($0.isOn, $0.hasBase, $0.needsFirstBase, $0.nextAutomaticRewrite) = (true, false, true, 0)
+            }
         } else if !configuration.isAppendOnly, isOn {
             status.withLock { ($0.isOn, $0.needsFirstBase, $0.hasLostBase) = (false, false, false) }
             storage.changeLog.recordToFile(false, executor)
