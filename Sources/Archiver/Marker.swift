@@ -180,9 +180,11 @@ final class Marker: ChangeMarker {
 
     func didRename(_ former: ReplicationHistory, to history: ReplicationHistory) {
         state.withLock { state in
-            guard let timeline = state.ownTimeline(in: former) else { return }
-            state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
-            requireNote(&state)
+            guard let lineage = state.lineage, lineage.history == ReplicationHistory.number(of: former.id) else {
+                return
+            }
+            state.lineage = Lineage(timeline: lineage.timeline, history: ReplicationHistory.number(of: history.id))
+            if state.origin != nil { requireNote(&state) }
         }
     }
 

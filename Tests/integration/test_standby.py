@@ -369,15 +369,16 @@ def test_a_new_replication_id_stops_neither_the_archive_nor_the_standby(start, a
     assert len(archive.windows()) == 1
 
 
-def test_a_failover_after_a_new_replication_id_does_not_stop_the_standby(start, archive):
+@pytest.mark.parametrize("renamed", ["primary", "replica"])
+def test_a_failover_after_a_new_replication_id_does_not_stop_the_standby(start, archive, renamed):
     source = start("apus", *archive.options, *DEBUG, "--repl-diskless-sync-delay", 0)
-    heir = start("apus", *archive.options, "--replicaof", *source.address)
+    heir = start("apus", *archive.options, *DEBUG, "--replicaof", *source.address)
     heir.wait_for_link()
     archive.catch_up()
     standby = start("apus", "--standby-of", archive.url)
     source.call("SET", "a", 0)
     wait_for_value(b"0", lambda: heir.call("GET", "a"))
-    assert source.call("DEBUG", "CHANGE-REPL-ID") == "OK"
+    assert (source if renamed == "primary" else heir).call("DEBUG", "CHANGE-REPL-ID") == "OK"
     source.call("INCR", "a")
     wait_for_value(b"1", lambda: heir.call("GET", "a"))
     catch_up(standby)
