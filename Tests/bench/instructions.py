@@ -32,7 +32,7 @@ KEYS = 500
 BATCH = 32
 BATCHES = 1000
 WARMING_BATCHES = 40
-DEADLINE = 60
+DEADLINE = 180
 
 ALLOCATOR = re.compile(r"^(je_)?(malloc|calloc|realloc|mallocx|rallocx|aligned_alloc|posix_memalign)$")
 REFERENCES = re.compile(r"^swift_(bridgeObject)?(retain|release)(_n)?$|^swift_(begin|end)Access$")

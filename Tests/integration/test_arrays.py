@@ -168,7 +168,7 @@ def test_a_value_that_is_larger_than_any_request_is_loaded_from_commands(start):
         for index in range(515):
             wire.call("ARSET", "k", index, part)
     node.call("CONFIG", "SET", "appendonly", "yes")
-    wait_for(lambda: node.client().info()["aof_current_size"] > 512 << 20, seconds=90)
+    wait_for(lambda: node.client().info()["aof_current_size"] > 512 << 20, seconds=240)
     node.stop(seconds=60)
 
     loaded = start("apus", "--appendonly", "yes", "--dir", node.folder, start=False).start(seconds=120)

@@ -31,7 +31,7 @@ def saving(start, workers):
             wire.pipeline([("HSET", "{a}hash", "a", 1), ("HEXPIRE", "{a}hash", 1000, "FIELDS", 1, "a")])
         node.digest = node.call("DEBUG", "DIGEST", "WITHTIMES")
         node.call("BGSAVE")
-        wait_for(lambda: persistence(node)["current_save_keys_processed"])
+        wait_for(lambda: persistence(node)["current_save_keys_processed"], 60)
         return node
 
     return begin

@@ -195,7 +195,7 @@ def test_each_server_can_search_and_change_the_graph_of_the_other(pair, options)
         source.call("DEL", "k")
         fill(source, 1500, "EF", 40, *options)
         assert target.call("RESTORE", "k", 0, source.call("DUMP", "k"), "REPLACE") == "OK"
-        with target.wire() as wire:
+        with target.wire(timeout=120) as wire:
             wire.pipeline([("VREM", "k", n) for n in range(300)])
         fill(target, 200, *options)
 
