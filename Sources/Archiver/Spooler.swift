@@ -17,6 +17,8 @@ struct Spooler {
         var offsets: Range<Int64>
         var time: Int64 = 0
         var wallTime: Int64 = 0
+        /// By how much the wall clock was ahead of the logical one at its first time.
+        var firstSkew: Int64?
         var serial: Int64 = 0
         /// The time of the segment before it.
         var sealedTime: Int64 = 0
@@ -84,8 +86,12 @@ struct Spooler {
     /// Notes that the log has all changes before a time.
     mutating func advance(to time: Int64, wallTime: Int64) {
         guard let present = segment, time > present.time else { return }
-        let step = present.time > 0 ? abs(wallTime - time - (present.wallTime - present.time)) : 0
-        if step > Self.skewMilliseconds { seal() }
+        let skew = wallTime - time
+        let step = present.time > 0 ? abs(skew - (present.wallTime - present.time)) : 0
+        // Small steps add up, as when each of many changes advances the logical clock.
+        if max(step, abs(skew - (present.firstSkew ?? skew))) > Self.skewMilliseconds { seal() }
+        let firstSkew = segment?.firstSkew ?? skew
+        segment?.firstSkew = firstSkew
         segment?.time = time
         segment?.wallTime = wallTime
         // A segment of its own shows which of the clocks has stepped.
@@ -172,6 +178,7 @@ struct Spooler {
         assert(open.time >= open.sealedTime, "the times of a timeline ascend")
         var next = open
         (next.file, next.sealedTime, next.offsets) = (nil, open.time, open.offsets.upperBound..<open.offsets.upperBound)
+        next.firstSkew = nil
         segment = next
         if let descriptor = open.file?.descriptor, descriptor >= 0 {
             // A failed write may have left a part.

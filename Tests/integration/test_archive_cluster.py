@@ -8,7 +8,7 @@ import pytest
 import tool
 from archives import Archive, apus, moment, status
 from gateways import TAGS, Cluster, Repeater, multi, start_member
-from wire import wait_for, wait_for_value
+from wire import Null, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -58,6 +58,27 @@ def test_each_moment_is_whole_through_failovers_and_moves(start, archive, worker
     for each in moments:
         [count] = {int(value or 0) for value in archive.restore(target, each).call("MGET", *keys)}
         assert all((n <= count or end > each - 0.1) and (n > count or sent < each + 0.1) for sent, end, n in replies)
+
+
+def test_many_small_steps_of_the_logical_clock_do_not_shift_the_times(start, archive):
+    node = start_member(start, *archive.options, "--archive-interval", "3s")
+    node.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    archive.catch_up()
+    wait_for(lambda: b"cluster_state:ok" in node.call("CLUSTER", "INFO"))
+    moments = [node.call("INCR", "n") and moment()]
+    node.call("INCR", "n")
+    for _ in range(200):
+        node.call("CLUSTER", "CLOCK", int(node.call("CLUSTER", "CLOCK", 0)) + 4)
+        node.call("INCR", "steps")
+    moments.append(moment())
+    node.call("INCR", "n")
+    archive.catch_up()
+
+    target = start("apus")
+    assert [archive.restore(target, each).call("MGET", "n", "steps") for each in moments] == [
+        [b"1", Null("null bulk")],
+        [b"2", b"200"],
+    ]
 
 
 def test_a_flush_is_undone_with_the_indexes(start, archive):
