@@ -76,8 +76,9 @@ def resync(scene: Scene) -> None:
     scene.effects.failed_nodes.add(primary.name)
     new_history = [("DEBUG", "CHANGE-REPL-ID")] if scene.chance.random() < 0.7 else []
     scene.note(f"disconnect the replicas of {primary}{', with a new id' if new_history else ''}")
+    # After a failover, the node is a replica itself, and only a new link gives it the id of its primary again.
     with contextlib.suppress(Unsettled):
-        primary.pipeline([*new_history, ("CLIENT", "KILL", "TYPE", "replica")])
+        primary.pipeline([*new_history, *(("CLIENT", "KILL", "TYPE", kind) for kind in ("replica", "master"))])
 
 
 def store_outage(scene: Scene) -> None:
