@@ -33,7 +33,7 @@ class Deployment:
         if not source:
             archive = ["--archive-url", self.archive_url] if Feature.ARCHIVE in draw else []
             run_tool(
-                "init", self.file.parent, "--maxmemory", draw.sizes.memory_bytes, *archive, "--seeds", *self._seeds
+                "init", self.file.parent, "--maxmemory", draw.memory_bytes, *archive, "--seeds", *self._seeds
             )
             self._authority = Authority(folder) if Feature.TLS in draw else None
         self._context: ssl.SSLContext | None = self._authority.context() if self._authority else None
@@ -73,7 +73,7 @@ class Deployment:
         """Returns the options that a server needs to load the files of a node, within the same memory."""
         draw, sizes = self.draw, self.draw.sizes
         directives: Directives = {
-            "maxmemory": sizes.memory_bytes,
+            "maxmemory": draw.memory_bytes,
             "appendonly": "yes" if Feature.APPEND_ONLY in draw else "no",
             "appendfsync": sizes.fsync_policy,
             "io-threads": sizes.worker_count if Feature.WORKERS in draw else 1,

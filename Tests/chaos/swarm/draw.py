@@ -10,8 +10,10 @@ from enum import StrEnum
 
 KB = 1 << 10
 MB = 1 << 20
-#: `maxmemory` includes the base of the process, which reaches about this size with all features.
+#: `maxmemory` includes the base of the process, which reaches about this size.
 BASE_BYTES = 12 * MB
+#: With TLS, the buffers of several workers and of their links add about so much to the base.
+BUFFER_BYTES = 8 * MB
 
 
 class Feature(StrEnum):
@@ -152,13 +154,19 @@ class Draw:
         return feature in self.features
 
     @property
+    def memory_bytes(self) -> int:
+        """The `maxmemory`. It leaves room for the ballast, unless a tier can take that."""
+        lacks_room = {Feature.TLS, Feature.WORKERS} <= self.features and Feature.TIER not in self
+        return self.sizes.memory_bytes + (BUFFER_BYTES if lacks_room else 0)
+
+    @property
     def spool_bytes(self) -> int:
         """A gap in the archive would cost a standby a second copy."""
         return AMPLE_SPOOL_BYTES if Feature.STANDBY in self else self.sizes.spool_bytes
 
     @property
     def limits(self) -> str:
-        return str(replace(self.sizes, spool_bytes=self.spool_bytes))
+        return str(replace(self.sizes, memory_bytes=self.memory_bytes, spool_bytes=self.spool_bytes))
 
     @property
     def command(self) -> str:

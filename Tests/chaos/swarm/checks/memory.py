@@ -20,7 +20,7 @@ PEAK_RATIO = 158 / 128
 
 def excesses_of_used_memory(site: Site, nodes: Iterable[Server]) -> Iterator[str]:
     """Looks at the present memory of the primaries that answer. A replica may hold two copies while it loads one."""
-    limit = site.draw.sizes.memory_bytes
+    limit = site.draw.memory_bytes
     for node in filter(lambda node: node.is_running, nodes):
         with contextlib.suppress(Unsettled):
             fields = node.fields("INFO", "memory", "replication")
@@ -43,7 +43,7 @@ class MemoryWatch:
 
     def excesses(self) -> Iterator[str]:
         """Looks at the peaks since the last call."""
-        bound = self._site.draw.sizes.memory_bytes + EXCESS_BYTES + READ_FACTOR * self._read_bytes
+        bound = self._site.draw.memory_bytes + EXCESS_BYTES + READ_FACTOR * self._read_bytes
         peaks = {node: node.take_peak_bytes() - self._empty_bytes for node in self._site.nodes}
         node = max(peaks, key=peaks.__getitem__)
         text = f"{node} had {peaks[node] // MB} MB resident beyond an empty server, and its bound is {bound // MB} MB"
