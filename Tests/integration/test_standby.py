@@ -289,6 +289,20 @@ def test_expired_keys_move_key_by_key_and_a_single_shard_grows(start, source, ar
     assert catch_up(second)["copies"] == "1" and contents([first, second]) == contents([source])
 
 
+def test_a_move_takes_expired_keys_from_the_replicas_too(start, source, archive):
+    first, second, replica = form(start, 2, "--standby-of", archive.url, spares=1)
+    assert replica.call("CLUSTER", "REPLICATE", first.id) == "OK"
+    source.call("CONFIG", "SET", "import-mode", "yes")
+    source.call("SET", "{b}", 1, "PX", 1)
+    catch_up(first)
+    wait_for_value(1, lambda: replica.call("DBSIZE"), 30)
+
+    slot = slot_of("{b}")
+    assert first.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", second.id) == "OK"
+
+    wait_for_value([0, 1, 0], lambda: [node.call("DBSIZE") for node in (first, second, replica)], 30)
+
+
 def test_a_cluster_copies_after_swapdb_but_not_across_a_loss(start, source, archive):
     standbys, reader = side(start, 2, "--standby-of", archive.url, "--save", "")
     catch_up(standbys[0])

@@ -133,8 +133,10 @@ extension Executor: CallHost {
         let keyspace = call.hold.keyspace(ofSlot: slot)
         report(.slotGone(slot), in: core.partitions.partition(ofSlot: slot))
         if settings.hotKeyPercent > 0 { core.hotKeys.remove { [placement] in placement.slot(of: $0) == slot } }
-        let selected = call.database
-        defer { call.database = selected }
+        let (selected, mode) = (call.database, keyspace.lazyExpiry)
+        // Replicas remove no key by themselves, so those that have expired need their DEL, too.
+        if mode == .hide { keyspace.lazyExpiry = .ignore }
+        defer { (call.database, keyspace.lazyExpiry) = (selected, mode) }
         var count = 0
         for database in 0..<call.databaseCount {
             call.database = database

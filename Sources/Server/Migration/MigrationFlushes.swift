@@ -22,7 +22,11 @@ struct ExportFlushes {
         var commands: [[UInt8]] = []
         for slot in slots {
             var words = [Array("UNLINK".utf8)]
-            call.keyspace(ofSlot: slot).forEachKey(inSlot: slot, of: database) { entry in
+            let keyspace = call.keyspace(ofSlot: slot)
+            // The snapshot has given the target the expired keys, too.
+            let mode = exchange(&keyspace.lazyExpiry, with: .ignore)
+            defer { keyspace.lazyExpiry = mode }
+            keyspace.forEachKey(inSlot: slot, of: database) { entry in
                 words.append(entry.key.array)
                 guard words.count > 256 else { return true }
                 commands.append(ChangeGroup.command(words))
