@@ -165,7 +165,10 @@ struct Policy {
             if let follower = fleet.followers(of: member).first(where: \.isUp) {
                 return release(follower, because: "Its primary \(member.name) is draining.")
             }
-            guard member.isEmptyPrimary else { continue }
+            guard member.isEmptyPrimary else {
+                reasonToWait = .wait("\(member.name) is draining, and still has keys, although it has no slot.")
+                continue
+            }
             return .order(.leave, member, "Reset \(member.name), and forget it.", because: "It is drained.")
         }
         return reasonToWait
