@@ -48,6 +48,8 @@ final class Marker: ChangeMarker {
         var origin: TimelineOrigin?
         /// The timeline that this node has written before its restart.
         var predecessor: (timeline: TimelineID, end: Int64)?
+        /// The timeline that it has followed before a promotion with changes that the log lacks.
+        var abandoned: (timeline: TimelineID, end: Int64)?
         var owner: String
         var claim = Claim()
         /// For the next note.
@@ -136,7 +138,13 @@ final class Marker: ChangeMarker {
             origin.parent = lineage.timeline
         }
         (origin.predecessor, origin.predecessorEnd) = state.predecessor.take() ?? (origin.parent, 0)
-        if origin.predecessor == origin.parent { origin.predecessorEnd = max(origin.predecessorEnd, origin.offset) }
+        if origin.predecessor == origin.parent || origin.parent == 0 {
+            origin.predecessorEnd = max(origin.predecessorEnd, origin.offset)
+        }
+        if let abandoned = state.abandoned.take() {
+            (origin.predecessor, origin.predecessorEnd) = abandoned
+            assert(origin.isPromotionWithOtherData, "the record of the unlogged changes lies before the first mark")
+        }
         let timeline = TimelineID.random(in: 1 ... .max)
         state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
         (state.origin, state.serial, state.archivedOffset, state.noteDueTime) = (origin, 0, 0, 0)
@@ -163,8 +171,14 @@ final class Marker: ChangeMarker {
                 state.stretches[last].offsets = state.stretches[last].offsets.lowerBound..<end
             }
             state.stretches.append(Stretch(offsets: start..<start, continues: false))
-            (state.lineage, state.origin, state.predecessor) = (nil, nil, nil)
+            (state.lineage, state.origin, state.predecessor, state.abandoned) = (nil, nil, nil, nil)
         }
+    }
+
+    func didLeadWithOtherData(at end: Int64) {
+        let followed = state.withLock { $0.lineage?.timeline }
+        didJump(from: end, to: end)
+        state.withLock { $0.abandoned = followed.map { ($0, end) } }
     }
 
     func didBranch(at offset: Int64) {
@@ -205,7 +219,8 @@ final class Marker: ChangeMarker {
             if state.lineage?.timeline != mark.timeline {
                 state.lineage = mark.timeline == 0 ? nil : Lineage(timeline: mark.timeline, history: mark.history)
             }
-            (state.origin, state.predecessor, state.owner) = (nil, nil, mark.note?.owner ?? state.owner)
+            (state.origin, state.predecessor, state.abandoned) = (nil, nil, nil)
+            state.owner = mark.note?.owner ?? state.owner
             state.clockLead = clock.time() - mark.time
             if let note = mark.note { state.followsOwner = !note.claim.owned.isEmpty }
             state.stretches[state.stretches.count - 1].marks.append((mark, false))
@@ -245,7 +260,10 @@ final class Marker: ChangeMarker {
 
     /// Called on a primary without slots. If it was the replica of a shard with slots, it is not its successor.
     func leaveShard() {
-        state.withLock { if exchange(&$0.followsOwner, with: false), $0.origin == nil { $0.lineage = nil } }
+        state.withLock { state in
+            guard exchange(&state.followsOwner, with: false), state.origin == nil else { return }
+            (state.lineage, state.abandoned) = (nil, nil)
+        }
     }
 
     /// The offset up to which the log calls its changes confirmed; nil if all count.

@@ -40,7 +40,7 @@ package final class Feed {
     private var obstacle = StepBuilder.Obstacle.horizon
     private var rollbacks: [FeedStep.Rollback] = []
     private var newcomer: ShardHistory.Entry?
-    private var replacement: (log: ShardLog, time: Int64)?
+    private var replacement: (log: ShardLog, note: Note)?
     /// Where the search for the next object of a silent shard goes on.
     private var searchTime: Int64?
     /// Whether an error has left the logs in an unknown state.
@@ -138,12 +138,13 @@ package final class Feed {
 
     /// Throws if the log that the next step needs will not come.
     private func requireWayOn() throws {
-        if let (log, time) = replacement, log === wantedLog || horizon?.time ?? 0 >= min(time, log.readTime) {
+        if let (log, note) = replacement, log === wantedLog || horizon?.time ?? 0 >= min(note.time, log.readTime) {
+            let (time, isUnlogged) = (note.time, log.hasUnloggedChange || note.origin.isPromotionWithOtherData)
             let slots = "the slots \(Self.text(of: log.history.lastClaim?.claim.owned))"
             throw FeedBreak(
-                kind: log.hasUnloggedChange ? .unloggedChange : .replacedData,
+                kind: isUnlogged ? .unloggedChange : .replacedData,
                 time: time,
-                description: log.hasUnloggedChange
+                description: isUnlogged
                     ? "At \(moment(time, log)), \(slots) of the source have got a change that is not in the log."
                     : "At \(moment(time, log)), \(slots) of the source have begun anew, as after a restart without data or a recovery."
             )
@@ -199,7 +200,7 @@ package final class Feed {
         }
         var horizon = Horizon(of: logs, lineage, after: cursor.time)
         if let newcomer { horizon.limit(to: newcomer.note.time, for: newcomer.note.claim.slots) }
-        if let (log, time) = replacement { horizon.limit(to: min(time, log.readTime), for: horizon.slots) }
+        if let (log, note) = replacement { horizon.limit(to: min(note.time, log.readTime), for: horizon.slots) }
         (self.horizon, mustRewind) = (horizon, false)
         isAtEnd = hasListedAll && !isNew && before == logs.map(\.timeline) && wantedLog?.nextObjects().isEmpty != false
     }
@@ -252,14 +253,14 @@ package final class Feed {
 
     private func surveyShards() {
         newcomer = lineage.firstNewcomer(besides: logs.map(\.history), after: cursor.time)
-        replacement = logs.compactMap { log in lineage.replacementTime(of: log.history).map { (log, $0) } }.min {
-            $0.1 < $1.1
+        replacement = logs.compactMap { log in lineage.replacement(of: log.history).map { (log, $0) } }.min {
+            $0.1.time < $1.1.time
         }
     }
 
     /// Begins to read a shard that has got its first slots.
     private func admitNewcomer() throws -> Bool {
-        guard let entry = newcomer, case let note = entry.note, note.time < replacement?.time ?? .max,
+        guard let entry = newcomer, case let note = entry.note, note.time < replacement?.note.time ?? .max,
             let mark = try archive.search(
                 entry.timeline,
                 during: note.time...Int64.max,

@@ -402,3 +402,27 @@ def test_a_failover_after_a_new_replication_id_does_not_stop_the_standby(start, 
 
     assert heir.call("INCR", "a") == 2
     wait_for_value(b"2", lambda: standby.call("GET", "a"), 30)
+
+
+@pytest.mark.parametrize("way", ["failover", "crash"])
+@pytest.mark.parametrize(
+    "line", ["DEBUG RELOAD NOSAVE", "EVAL redis.set_repl(redis.REPL_AOF);redis.call('DEL','a') 1 a"]
+)
+def test_a_replica_that_leads_with_other_data_is_copied(start, archive, way, line):
+    source, heir = form(start, 1, *archive.options, *DEBUG, "--repl-diskless-sync-delay", 0, spares=1)
+    assert heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
+    heir.wait_for_link()
+    archive.catch_up()
+    standby = start("apus", *DEBUG, "--standby-of", archive.url)
+    source.save()
+    source.call("SET", "a", 1)
+    assert not is_error(source.call(*line.split()))
+    wait_for_value([], lambda: standby.call("KEYS", "*") if catch_up(standby) else None, 30)
+
+    if way == "crash":
+        source.kill()
+    assert heir.call("CLUSTER", "FAILOVER", *(["TAKEOVER"] if way == "crash" else [])) == "OK"
+    wait_for_value(2, lambda: heir.call("INCR", "a"), 30)
+
+    wait_for_value(b"2", lambda: standby.call("GET", "a"), 30)
+    assert len(archive.windows()) == 1 and "without its data" not in archive.run("list").stdout

@@ -76,6 +76,7 @@ package struct Catalog: Sendable {
     /// The times at which a primary has gone on without its data, as after a restart without persistence.
     package var emptyRestarts: [Int64] {
         timelines.values.filter { $0.origin?.parent == 0 && $0.origin?.predecessor != 0 }
+            .filter { $0.origin?.isPromotionWithOtherData == false }
             .compactMap { $0.notes.first { !$0.claim.isEmpty }?.origin.time }
             .filter { time in cutTimes.first?.lowerBound ?? .max < time }.sorted()
     }

@@ -31,12 +31,15 @@ package struct TimelineOrigin: Equatable, Sendable {
     package var time: Int64
     /// Its log continues that of this timeline at `offset`; 0 for none.
     package var parent: TimelineID = 0
-    /// The timeline that the shard had before; 0 for none. It is not the parent if a restart has lost data.
+    /// The timeline that the shard had before; 0 for none. It is not the parent if the data differ from its log.
     package var predecessor: TimelineID = 0
     /// If the archive has the predecessor up to here, nothing has happened between its end and this beginning.
     package var predecessorEnd: Int64 = 0
 
     package init(offset: Int64, time: Int64) { (self.offset, self.time) = (offset, time) }
+
+    /// Whether a replica has taken over with the log of the predecessor, and with changes that this log lacks.
+    package var isPromotionWithOtherData: Bool { parent == 0 && predecessor != 0 && offset > predecessorEnd }
 }
 
 /// Describes a timeline from `time` on. Each note is complete, so that the older ones can be deleted.

@@ -92,8 +92,8 @@ struct Lineage {
         return found.min { ($0.note.time, $0.timeline) < ($1.note.time, $1.timeline) }
     }
 
-    /// Returns when slots of a shard have gone to a primary that has neither its log nor got them by a move.
-    func replacementTime(of history: ShardHistory) -> Int64? {
+    /// Returns the first claim to slots of a shard by a primary that has neither its log nor got them by a move.
+    func replacement(of history: ShardHistory) -> Note? {
         guard let last = history.lastClaim else { return nil }
         let adoption = takeovers.lastAdoption.map(\.time).flatMap { $0 > last.origin.time ? $0 : nil }
         let rivals = notes.filter { !history.family.contains($0.key) }.values.joined().filter { note in
@@ -104,7 +104,7 @@ struct Lineage {
                 || note.origin.time > last.origin.time
                     && (isSameServer || history.family.contains(note.origin.predecessor))
         }
-        return rivals.map(\.time).min()
+        return rivals.min { $0.time < $1.time }
     }
 
     /// Whether a note has slots from a shard that has not uploaded its own claim to them.

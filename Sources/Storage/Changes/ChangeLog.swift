@@ -414,6 +414,10 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     /// Makes the next bytes begin a timeline without a parent.
     private func detachMarker(_ state: State) {
         state.marker?.didJump(from: state.end, to: state.end)
+        resumeMarker(state)
+    }
+
+    private func resumeMarker(_ state: State) {
         if let block = state.blocks.last { state.marker?.didAdd(block) }
         state.marker?.didBeginSnapshot()
     }
@@ -552,7 +556,8 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             state.branch(to: state.history.branched(at: state.end))
             (state.followsPrimary, state.mustSelect) = (false, true)
             guard state.unlogged.exist else { return }
-            detachMarker(state)
+            state.marker?.didLeadWithOtherData(at: state.end)
+            resumeMarker(state)
             // The other replicas do not have these changes.
             if state.marker != nil { append(UnloggedChanges.command, to: &state) }
             state.unlogged.clear()

@@ -14,6 +14,8 @@ package protocol ChangeMarker: AnyObject, Sendable {
     func didAdd(_ block: ChangeBlock)
     /// The log has lost its bytes, and goes on at another offset or with other data.
     func didJump(from end: Int64, to start: Int64)
+    /// Instead of `didJump`: this replica becomes the primary at `end`, with changes that the log lacks.
+    func didLeadWithOtherData(at end: Int64)
     /// The next bytes come from another primary, which may write no marks.
     func didBranch(at offset: Int64)
     /// The log goes on with the same data under another replication ID.

@@ -32,9 +32,7 @@ class Deployment:
         self._authority: Authority | None = source._authority if source else None
         if not source:
             archive = ["--archive-url", self.archive_url] if Feature.ARCHIVE in draw else []
-            run_tool(
-                "init", self.file.parent, "--maxmemory", draw.memory_bytes, *archive, "--seeds", *self._seeds
-            )
+            run_tool("init", self.file.parent, "--maxmemory", draw.memory_bytes, *archive, "--seeds", *self._seeds)
             self._authority = Authority(folder) if Feature.TLS in draw else None
         self._context: ssl.SSLContext | None = self._authority.context() if self._authority else None
 
