@@ -404,7 +404,7 @@ def test_a_failover_after_a_new_replication_id_does_not_stop_the_standby(start, 
     wait_for_value(b"2", lambda: standby.call("GET", "a"), 30)
 
 
-@pytest.mark.parametrize("way", ["failover", "crash"])
+@pytest.mark.parametrize("way", ["failover", "crash", "hang"])
 @pytest.mark.parametrize(
     "line", ["DEBUG RELOAD NOSAVE", "EVAL redis.set_repl(redis.REPL_AOF);redis.call('DEL','a') 1 a"]
 )
@@ -414,15 +414,24 @@ def test_a_replica_that_leads_with_other_data_is_copied(start, archive, way, lin
     heir.wait_for_link()
     archive.catch_up()
     standby = start("apus", *DEBUG, "--standby-of", archive.url)
+    catch_up(standby)
     source.save()
     source.call("SET", "a", 1)
     assert not is_error(source.call(*line.split()))
-    wait_for_value([], lambda: standby.call("KEYS", "*") if catch_up(standby) else None, 30)
+    assert source.call("WAIT", 1, 30_000) == 1
+    assert catch_up(standby)["copies"] == "2" and standby.call("DBSIZE") == 0
 
-    if way == "crash":
-        source.kill()
-    assert heir.call("CLUSTER", "FAILOVER", *(["TAKEOVER"] if way == "crash" else [])) == "OK"
+    if way != "failover":
+        source.kill() if way == "crash" else source.pause()
+    assert heir.call("CLUSTER", "FAILOVER", *([] if way == "failover" else ["TAKEOVER"])) == "OK"
     wait_for_value(2, lambda: heir.call("INCR", "a"), 30)
+    if way == "hang":
+        standby.pause()
+        time.sleep(1)
+        source.resume()
+        source.wait_for_link()
+        standby.resume()
 
     wait_for_value(b"2", lambda: standby.call("GET", "a"), 30)
+    assert catch_up(standby)["copies"] == "3"
     assert len(archive.windows()) == 1 and "without its data" not in archive.run("list").stdout

@@ -87,7 +87,9 @@ struct Lineage {
             seen.formUnion(history.family)
             let entries = history.entries.dropFirst(max(0, history.entries.countOfFirst { $0.note.time <= time } - 1))
             let first = entries.first { !$0.note.claim.isEmpty && $0.note.time > time - Self.lateMilliseconds }
-            if let first, history.endTime > time { found.append(first) }
+            // A primary may upload for a while after it was replaced.
+            guard let first, history.endTime > time, replacement(of: history)?.time ?? .max > time else { continue }
+            found.append(first)
         }
         return found.min { ($0.note.time, $0.timeline) < ($1.note.time, $1.timeline) }
     }
