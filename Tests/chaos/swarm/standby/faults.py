@@ -50,9 +50,13 @@ class Faults:
         if len(layout.shards) == site.shard_count:
             site.note(f"start the new nodes {[site.fleet.start_empty() for _ in range(SHARD_SIZE)]}")
             return
-        for node in self._chance.choice(layout.shards).members:
+        members = self._chance.choice(layout.shards).members
+        # The autopilot goes below three shards only if one drains as a whole, so it must not replace the first node.
+        retry(partial(members[0].call, "CLUSTER", "AUTOPILOT", "PAUSE"))
+        for node in members:
             site.note(f"drain {node}")
             retry(partial(site.fleet.drain, [node]))
+        retry(partial(members[0].call, "CLUSTER", "AUTOPILOT", "RESUME"))
 
     def _lose_stores(self, _: FleetLayout) -> None:
         deployments = [each for each in (self._site.deployment, self._site.deployment.source) if each]
