@@ -17,6 +17,8 @@ from swarm.standby.state import differences, standby_of, wait_for_present
 FAULTS_PER_ROUND = 2
 #: These operations change data without the log, so the standby may copy again.
 WITH_NEW_COPY = DISASTERS | {Fault.ROLLBACK}
+#: After a rollback, the replicas have changes that the log lacks. So each of the failovers of a round may cost a copy.
+FAILOVERS_PER_ROUND = 2
 
 
 class Follower:
@@ -32,6 +34,7 @@ class Follower:
         self._unanswered: list[str] = []
         self._copy_count = 1
         self._may_copy = False
+        self._has_rolled_back = False
 
     def start(self) -> None:
         """The first copy meets transactions, but no failover, which could begin it again."""
@@ -49,6 +52,7 @@ class Follower:
     def playing(self, faults: Round) -> Iterator[None]:
         """Runs the bank and the standby's own faults, while the caller causes those of the source."""
         self._bank, self._may_copy = next(self._banks), faults.operation in WITH_NEW_COPY
+        self._has_rolled_back |= faults.operation is Fault.ROLLBACK
         clients = [Transfers(self._source, self._bank), Audits(self.site, self._bank)]
         with running(clients):
             own_faults = self._operator.submit(self._cause_faults)
@@ -66,7 +70,7 @@ class Follower:
         if not may_have_evicted:
             yield from self._bank.symptoms()
         copy_count = wait_for_present(self.site)
-        if self._may_copy:
+        if self._may_copy or (self._has_rolled_back and copy_count <= self._copy_count + FAILOVERS_PER_ROUND):
             self._copy_count = copy_count
         if copy_count != self._copy_count:
             yield f"the standby has made {copy_count} copies instead of {self._copy_count}"
