@@ -98,7 +98,7 @@ class TestWatch:
         if not wire.call("EXISTS", "{a}"):
             pytest.skip("the key has expired before the watch began")
 
-        time.sleep(0.3)
+        time.sleep(0.35)  # A key still lives in the millisecond of its expiry.
 
         assert execute(wire, *calls) == wire.call("BLPOP", "{a}", 0.001), "the reply is the null array"
         assert wire.call("DBSIZE") == 0
