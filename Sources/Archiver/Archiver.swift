@@ -190,9 +190,8 @@ package final class Archiver: Sendable {
         parts.withLock { $0.settings = configuration.archive }
         let recovering = storage.core.conditions.current.recoveringSlots
         parts.withLock { parts in
-            // The slots come from no shard that the archive could follow.
             if exchange(&parts.claims.recoveringSlots, with: recovering) != recovering {
-                parts.marker?.adopt(parts.claims, donors: [.max])
+                parts.marker?.adopt(parts.claims, donors: [Note.outsideDonor])
             }
         }
         if marker == nil, isLoaded, !storage.isLoading {

@@ -55,6 +55,8 @@ final class Marker: ChangeMarker {
         /// For the next note.
         var node: UInt64 = 0
         var donors: Set<UInt64> = []
+        /// See `ClaimTracker.isPromoted`.
+        var isPromoted = false
         /// By how much the clock was ahead of the last mark from the primary; nil if its primary has sent none.
         var clockLead: Int64?
         var serial: Int64 = 0
@@ -145,6 +147,8 @@ final class Marker: ChangeMarker {
             (origin.predecessor, origin.predecessorEnd) = abandoned
             assert(origin.isPromotionWithOtherData, "the record of the unlogged changes lies before the first mark")
         }
+        // A replica that has lost track of the log would look like the target of a move.
+        if state.isPromoted, origin.parent == 0 { state.donors.insert(Note.outsideDonor) }
         let timeline = TimelineID.random(in: 1 ... .max)
         state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
         (state.origin, state.serial, state.archivedOffset, state.noteDueTime) = (origin, 0, 0, 0)
@@ -285,7 +289,7 @@ final class Marker: ChangeMarker {
     /// The claim is in the log before the next change.
     func adopt(_ claims: ClaimTracker, donors: Set<UInt64>) {
         state.withLock { state in
-            state.node = claims.node
+            (state.node, state.isPromoted) = (claims.node, claims.isPromoted)
             state.donors.formUnion(donors)
             if exchange(&state.claim, with: claims.claim) != claims.claim { requireNote(&state) }
         }

@@ -1,5 +1,6 @@
 """A standby has the data of its source, refuses writes, and says why when it cannot follow."""
 
+import shutil
 import signal
 import time
 
@@ -435,3 +436,34 @@ def test_a_replica_that_leads_with_other_data_is_copied(start, archive, way, lin
     wait_for_value(b"2", lambda: standby.call("GET", "a"), 30)
     assert catch_up(standby)["copies"] == "3"
     assert len(archive.windows()) == 1 and "without its data" not in archive.run("list").stdout
+
+
+@pytest.mark.parametrize("cause", ["no data", "new disk", "unlogged change", "new replication id"])
+def test_a_restarted_replica_that_leads_without_the_log_is_noticed(start, archive, cause):
+    source, heir = form(start, 1, *archive.options, *DEBUG, "--save", "", "--repl-diskless-sync-delay", 0, spares=1)
+    assert heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
+    heir.wait_for_link()
+    archive.catch_up()
+    standby = start("apus", "--standby-of", archive.url)
+    source.wire().pipeline([("SET", "precious", 1), ("WAIT", 1, 10_000)])
+    catch_up(standby)
+    source.kill()
+    if cause == "unlogged change":
+        heir.save()
+        assert heir.call("DEBUG", "RELOAD", "NOSAVE") == "OK"
+        heir.save()
+    elif cause == "new replication id":
+        assert heir.call("DEBUG", "CHANGE-REPL-ID") == "OK"
+        heir.save()
+    heir.stop()
+    if cause == "new disk":
+        shutil.rmtree(heir.folder / "archive-spool")
+    heir.start()
+
+    assert heir.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
+    wait_for_value(1, lambda: heir.call("INCR", "a"), 30)
+
+    fails(standby, "have begun anew")
+    assert standby.call("GET", "precious") == b"1"
+    tool.run("standby", standby, "--yes")
+    wait_for_value(b"1", lambda: standby.call("GET", "a"), 30)

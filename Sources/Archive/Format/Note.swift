@@ -44,6 +44,8 @@ package struct TimelineOrigin: Equatable, Sendable {
 
 /// Describes a timeline from `time` on. Each note is complete, so that the older ones can be deleted.
 package struct Note: Equatable, Sendable {
+    /// Among the `donors` if the keys of the slots continue no log, as after a recovery.
+    package static let outsideDonor = UInt64.max
     private static let separator: UInt64 = 1 << 62
 
     package let serial: Int64

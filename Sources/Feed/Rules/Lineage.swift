@@ -102,7 +102,7 @@ struct Lineage {
             guard note.time >= last.time, note.claim.owned.overlaps(last.claim.owned) else { return false }
             let isSameServer =
                 note.node == last.node && (note.node != 0 || note.claim.epoch == 0 && last.claim.epoch == 0)
-            return note.donors.contains(.max) || note.time >= adoption ?? .max
+            return note.donors.contains(Note.outsideDonor) || note.time >= adoption ?? .max
                 || note.origin.time > last.origin.time
                     && (isSameServer || history.family.contains(note.origin.predecessor))
         }
@@ -111,7 +111,7 @@ struct Lineage {
 
     /// Whether a note has slots from a shard that has not uploaded its own claim to them.
     func lacksDonor(of note: Note) -> Bool {
-        guard !note.donors.isEmpty, !note.donors.contains(.max) else { return false }
+        guard !note.donors.isEmpty, !note.donors.contains(Note.outsideDonor) else { return false }
         return !notes.values.lazy.compactMap(\.last).contains { last in
             (last.node == 0 || note.donors.contains(last.node))
                 && (!last.claim.isEmpty || last.time > note.time - Self.handOverMilliseconds)
