@@ -10,77 +10,7 @@ internal import ApusKeyspace
 internal import ApusPersistence
 package import ApusProtocol
 internal import ApusSystem
-internal import CApusSystem
 internal import Synchronization
-
-/// The replication IDs of a history, which is a sequence of changes. Nodes with the same id have the same bytes at the
-/// same offsets.
-package struct ReplicationHistory: Equatable, Sendable {
-    /// 40 hexadecimal digits.
-    package var id = randomID()
-    /// The replication ID from which this history has branched, for example at a promotion; nil if there is none.
-    package var previousID: String?
-    /// Both histories are equal up to this offset.
-    package var previousEnd: Int64 = 0
-    /// The ID that the primary has accepted for `previousEnd`; nil if this node has branched by itself. The primary may
-    /// not know `previousID`, because this node makes up an ID at each start and promotion.
-    var acceptedID: String?
-
-    /// The ID with which a node at `offset` asks a primary to continue. If nothing has changed since the branch, this
-    /// is an older ID, because more nodes know it.
-    func resumeID(at offset: Int64) -> String { offset == previousEnd ? acceptedID ?? previousID ?? id : id }
-
-    /// Whether a node with the first `offset` bytes of the history `id` can continue with `self`. The caller checks
-    /// that the log has at least `offset` bytes.
-    func continues(_ id: String, from offset: Int64) -> Bool {
-        id.lowercased() == self.id || id.lowercased() == previousID && offset <= previousEnd
-    }
-
-    /// The beginning of a replication ID, as the cluster compares it.
-    package static func number(of id: String) -> UInt64 { UInt64(id.prefix(16), radix: 16) ?? 0 }
-
-    /// The history after a promotion at `offset`.
-    func branched(at offset: Int64) -> ReplicationHistory {
-        ReplicationHistory(previousID: id, previousEnd: offset)
-    }
-
-    /// The history after a primary with the ID `newID` has agreed to continue at `offset`.
-    func continued(as newID: String, at offset: Int64) -> ReplicationHistory {
-        ReplicationHistory(id: newID, previousID: id, previousEnd: offset, acceptedID: resumeID(at: offset))
-    }
-}
-
-/// A part of the log. Readers may keep it while they send it.
-///
-/// Memory: owns its bytes. Thread: the log's lock guards `count` and all bytes after it. The bytes before it do not change.
-@safe
-package final class ChangeBlock: @unchecked Sendable {
-    /// The offset of its first byte.
-    package let start: Int64
-    package let capacity: Int
-    private let base: UnsafeMutableRawPointer
-    fileprivate(set) var count = 0
-
-    fileprivate init(at start: Int64, byteCount: Int) {
-        self.start = start
-        // The whole block of the allocator, so that its memory is counted exactly.
-        capacity = apus_size_class(byteCount)
-        unsafe base = apus_allocate(capacity).unsafelyUnwrapped
-    }
-
-    deinit { unsafe apus_free(base, capacity) }
-
-    var end: Int64 { start + Int64(count) }
-
-    /// The bytes in `range`, which must be complete. They are valid as long as the block.
-    package func bytes(_ range: Range<Int>) -> Bytes { unsafe Bytes(base: base + range.lowerBound, count: range.count) }
-
-    fileprivate func append(_ bytes: Bytes) {
-        precondition(bytes.count <= capacity - count, "a block of the change log has no room")
-        unsafe (base + count).copyMemory(from: bytes.base, byteCount: bytes.count)
-        count += bytes.count
-    }
-}
 
 /// Thread: any. Its lock is taken after those of partitions, and before that of the append-only file's buffer.
 package final class ChangeLog: ChangeRecorder, Sendable {
