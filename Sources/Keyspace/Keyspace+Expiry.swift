@@ -22,6 +22,13 @@ public enum ExpiryRule: Sendable {
 }
 
 extension Keyspace {
+    /// Runs `body` with another `lazyExpiry`.
+    package func withLazyExpiry<Result>(_ mode: LazyExpiry, _ body: () -> Result) -> Result {
+        let former = exchange(&lazyExpiry, with: mode)
+        defer { lazyExpiry = former }
+        return body()
+    }
+
     /// Treats the expired key at `place` as `lazyExpiry` requires.
     ///
     /// - Returns: whether the key counts as existing.

@@ -9,16 +9,16 @@ extension Keyspace {
     /// - Parameter body: gets the bytes of a string or the elements of a collection, and the number of keys that the
     ///   value stands for.
     public func sampleSizes(in database: Int, limit: Int, _ body: (ValueType, _ size: Int, _ weight: Double) -> Void) {
-        let former = exchange(&lazyExpiry, with: .ignore)
-        defer { lazyExpiry = former }
-        let keyCount = count(in: database)
-        let weight = max(1, Double(keyCount) / Double(limit))
-        func visit(_ entry: Entry) {
-            if !entry.isLent, let size = size(of: entry) { body(entry.type, size, weight) }
-        }
-        guard keyCount > limit else { return forEachKey(in: database, visit) }
-        for _ in 0..<limit {
-            if let entry = randomKey(in: database) { visit(entry) }
+        withLazyExpiry(.ignore) {
+            let keyCount = count(in: database)
+            let weight = max(1, Double(keyCount) / Double(limit))
+            func visit(_ entry: Entry) {
+                if !entry.isLent, let size = size(of: entry) { body(entry.type, size, weight) }
+            }
+            guard keyCount > limit else { return forEachKey(in: database, visit) }
+            for _ in 0..<limit {
+                if let entry = randomKey(in: database) { visit(entry) }
+            }
         }
     }
 

@@ -133,21 +133,22 @@ extension Executor: CallHost {
         let keyspace = call.hold.keyspace(ofSlot: slot)
         report(.slotGone(slot), in: core.partitions.partition(ofSlot: slot))
         if settings.hotKeyPercent > 0 { core.hotKeys.remove { [placement] in placement.slot(of: $0) == slot } }
-        let (selected, mode) = (call.database, keyspace.lazyExpiry)
-        // Replicas remove no key by themselves, so those that have expired need their DEL, too.
-        if mode == .hide { keyspace.lazyExpiry = .ignore }
-        defer { (call.database, keyspace.lazyExpiry) = (selected, mode) }
+        let selected = call.database
+        defer { call.database = selected }
         var count = 0
         for database in 0..<call.databaseCount {
             call.database = database
-            if call.isRecorded || adopted.isBroadcasting {
-                keyspace.forEachKey(inSlot: slot, of: database) { entry in
-                    call.propagate("DEL", entry.key)
-                    if adopted.isBroadcasting { frame.changedKeys.note(entry.key.array, changer: nil) }
-                    return true
+            // Replicas remove no key by themselves, so those that have expired need their DEL, too.
+            count += keyspace.withLazyExpiry(keyspace.lazyExpiry == .hide ? .ignore : keyspace.lazyExpiry) {
+                if call.isRecorded || adopted.isBroadcasting {
+                    keyspace.forEachKey(inSlot: slot, of: database) { entry in
+                        call.propagate("DEL", entry.key)
+                        if adopted.isBroadcasting { frame.changedKeys.note(entry.key.array, changer: nil) }
+                        return true
+                    }
                 }
+                return keyspace.flush(slot: slot, of: database, lazily: lazily, preserving: true)
             }
-            count += keyspace.flush(slot: slot, of: database, lazily: lazily, preserving: true)
         }
         return count
     }

@@ -37,11 +37,8 @@ public final class WritableReplica {
                 let key = core.partitions.key(bytes, in: local.database)
                 _ = executor.tryWithPartitions(.only(core.partitions.partition(ofSlot: key.slot))) {
                     let keyspace = call.keyspace(of: key)
-                    let mode = exchange(&keyspace.lazyExpiry, with: .remove)
-                    defer { keyspace.lazyExpiry = mode }
-                    next = keyspace.lookUpKey(key, in: local.database)?.expiry.map {
-                        max($0, executor.unixNow)
-                    }
+                    let entry = keyspace.withLazyExpiry(.remove) { keyspace.lookUpKey(key, in: local.database) }
+                    next = entry?.expiry.map { max($0, executor.unixNow) }
                 }
             }
             localKeys.examine(local, at: next)

@@ -175,10 +175,10 @@ package struct ShardAccess {
     package func withRawKey(_ name: KeyName, _ body: (Key, Keyspace) -> Void) {
         withKey(name) { key in
             let keyspace = executor.call.keyspace(of: key)
-            let mode = exchange(&keyspace.lazyExpiry, with: .ignore)
-            executor.preserve(key, in: name.database)
-            body(key, keyspace)
-            keyspace.lazyExpiry = mode
+            keyspace.withLazyExpiry(.ignore) {
+                executor.preserve(key, in: name.database)
+                body(key, keyspace)
+            }
         }
     }
 

@@ -24,14 +24,14 @@ struct ExportFlushes {
             var words = [Array("UNLINK".utf8)]
             let keyspace = call.keyspace(ofSlot: slot)
             // The snapshot has given the target the expired keys, too.
-            let mode = exchange(&keyspace.lazyExpiry, with: .ignore)
-            defer { keyspace.lazyExpiry = mode }
-            keyspace.forEachKey(inSlot: slot, of: database) { entry in
-                words.append(entry.key.array)
-                guard words.count > 256 else { return true }
-                commands.append(ChangeGroup.command(words))
-                words.removeSubrange(1...)
-                return true
+            keyspace.withLazyExpiry(.ignore) {
+                keyspace.forEachKey(inSlot: slot, of: database) { entry in
+                    words.append(entry.key.array)
+                    guard words.count > 256 else { return true }
+                    commands.append(ChangeGroup.command(words))
+                    words.removeSubrange(1...)
+                    return true
+                }
             }
             if words.count > 1 { commands.append(ChangeGroup.command(words)) }
         }
