@@ -179,6 +179,7 @@ final class Applier {
             do { try writeFence() } catch { fields["fence-error"] = "\(error)" }
         case .copy(let url):
             data.forgetState()
+            try follower.requireTimeAfterLoss(in: url, within: delayedLimit)
             // The former one may still wait for a copy that the source has lost.
             follower = Follower(data)
             try follower.copy(from: url, .newest(delayedLimit))

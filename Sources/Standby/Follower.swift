@@ -58,6 +58,8 @@ final class Follower {
     private var sourceCopy: SourceCopy?
     /// Why the feed has given no step since.
     private var lastBreak: String?
+    /// The last break that only an operator may pass.
+    private var loss: FeedBreak?
     /// In steady milliseconds.
     private var (committedAt, advancedAt) = (Int64(0), Clock.steadyMilliseconds())
 
@@ -134,6 +136,15 @@ final class Follower {
             feed, feed.cursor, feed.cursor.openIntents, Clock.steadyMilliseconds()
         )
         definitions.due = reader.definitions(at: time)
+    }
+
+    /// Throws if the newest copy would end at the loss at which the standby has stopped, and so change nothing.
+    func requireTimeAfterLoss(in url: String, within limit: Limit) throws {
+        guard let loss, case let state = try data.state(), state.fault.isEmpty, case let reader = try open(url),
+            reader.archiveID == state.progress.cursor?.archiveID,
+            try CopyTime.newest(limit).moment(in: reader).time <= loss.time
+        else { return }
+        throw ArchiveError("\(loss) There is no later time to copy yet. Try again when the source has uploaded a base.")
     }
 
     /// Returns the first moment that does not lie in the known copy of the source. Throws while there is none.
@@ -218,7 +229,10 @@ final class Follower {
             try data.runChores()
             try adoptDefinitions(from: feed.archive)
             return outcome
-        } catch let cause as FeedBreak where cause.kind == .unloggedChange {
+        } catch let cause as FeedBreak where cause.kind != .unloggedChange {
+            loss = cause
+            throw cause
+        } catch let cause as FeedBreak {
             guard try data.state().role != .yielded else { throw cause }
             let time = max(cause.time, progress.cursor?.time ?? 0)
             do { try copy(from: progress.url, .firstAfter(time), within: limit) } catch {

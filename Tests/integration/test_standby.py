@@ -1,13 +1,12 @@
 """A standby has the data of its source, refuses writes, and says why when it cannot follow."""
 
-import shutil
 import signal
 import time
 
 import pytest
 
 import tool
-from archives import Archive, moment
+from archives import Archive, moment, status
 from gateways import TAGS, Repeater, is_error, multi, slot_of
 from standbys import DEBUG, catch_up, contents, fails, form, state, wait_until
 from wire import command, wait_for, wait_for_value
@@ -228,6 +227,26 @@ def test_a_source_that_has_lost_its_data_does_not_empty_the_standby(start, sourc
     assert standby.call("INCR", "precious") == 2
 
 
+def test_a_new_copy_is_refused_until_the_source_has_a_time_after_its_loss(start, archive):
+    source = start("apus", *archive.options, *DEBUG, "--save", "", "--enable-protected-configs", "yes")
+    archive.catch_up()
+    standby = start("apus", "--standby-of", archive.url)
+    catch_up(standby)
+    assert source.call("CONFIG", "SET", "archive-url", "") == "OK"
+    wait_for(lambda: status(source)["archive_enabled"] == "0", what="the archive is off")
+    source.call("DEBUG", "POPULATE", 3000)
+    source.call("CONFIG", "SET", "rdb-key-save-delay", 100_000, "archive-url", archive.url)
+    fails(standby, "have begun anew")
+
+    assert "no later time to copy yet" in tool.run("standby", standby, "--yes", code=1).stderr
+    assert state(standby)["copies"] == "1"
+
+    source.call("CONFIG", "SET", "rdb-key-save-delay", 0)
+    archive.catch_up()
+    tool.run("standby", standby, "--yes")
+    assert catch_up(standby)["copies"] == "2" and standby.call("DBSIZE") == 3000
+
+
 def test_a_shard_that_has_lost_batches_gets_a_new_copy(start, source, archive):
     standbys, _ = side(start, 2, "--standby-of", archive.url, "--save", "")
     source.call("MSET", "{a}", 1, "{b}", 2)
@@ -438,7 +457,7 @@ def test_a_replica_that_leads_with_other_data_is_copied(start, archive, way, lin
     assert len(archive.windows()) == 1 and "without its data" not in archive.run("list").stdout
 
 
-@pytest.mark.parametrize("cause", ["no data", "new disk", "unlogged change", "new replication id"])
+@pytest.mark.parametrize("cause", ["no data", "unlogged change", "new replication id"])
 def test_a_restarted_replica_that_leads_without_the_log_is_noticed(start, archive, cause):
     source, heir = form(start, 1, *archive.options, *DEBUG, "--save", "", "--repl-diskless-sync-delay", 0, spares=1)
     assert heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
@@ -455,15 +474,27 @@ def test_a_restarted_replica_that_leads_without_the_log_is_noticed(start, archiv
     elif cause == "new replication id":
         assert heir.call("DEBUG", "CHANGE-REPL-ID") == "OK"
         heir.save()
-    heir.stop()
-    if cause == "new disk":
-        shutil.rmtree(heir.folder / "archive-spool")
-    heir.start()
+    heir.restart()
 
     assert heir.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
     wait_for_value(1, lambda: heir.call("INCR", "a"), 30)
 
     fails(standby, "have begun anew")
     assert standby.call("GET", "precious") == b"1"
+    archive.catch_up()
     tool.run("standby", standby, "--yes")
     wait_for_value(b"1", lambda: standby.call("GET", "a"), 30)
+
+
+def test_a_replica_that_leads_without_ever_having_had_a_link_is_noticed(start, archive):
+    source, heir = form(start, 1, *archive.options, spares=1)
+    archive.catch_up()
+    standby = start("apus", "--standby-of", archive.url)
+    catch_up(standby)
+    source_id = source.id
+    source.kill()
+
+    assert heir.call("CLUSTER", "REPLICATE", source_id) == "OK"
+    assert heir.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
+
+    fails(standby, "have begun anew")
