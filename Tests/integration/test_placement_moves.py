@@ -65,6 +65,21 @@ def test_a_move_outlasts_a_flush_of_the_cache(cluster, moving, way):
     assert [size(node, 0) for node in cluster.shards[1]] == [1, 1]
 
 
+def test_a_flush_also_takes_the_hidden_expired_keys_from_the_target(cluster, request):
+    source, target, _ = cluster.primaries
+    for node in (source, target):
+        assert node.call("CONFIG", "SET", "import-mode", "yes") == "OK"
+        request.addfinalizer(partial(node.call, "CONFIG", "SET", "import-mode", "no"))
+    source.wire().pipeline([("SET", f"{TAG}expired{number}", 1, "PX", 1) for number in range(PAGE_COUNT)])
+    request.getfixturevalue("moving")
+    assert source.call("FLUSHDB") == "OK"
+
+    assert finish(source, target) == ["success", "success"]
+
+    cluster.wait_for_move(TAG, 1)
+    assert size(target, 0) == 0
+
+
 def test_a_flush_of_the_target_alone_costs_the_source_no_key(cluster, moving):
     source, target = moving
     assert target.call("FLUSHDB") == "OK"

@@ -155,6 +155,20 @@ import Testing
         #expect(Policy(Fleet(members), replicaCount: 1, writeQuorum: 0).next()?.sentence == "Make n01 an empty node.")
     }
 
+    @Test mutating func `says why a drained primary with keys stays`() {
+        var members = members([["a"], ["b"], ["c"], ["a"]])
+        let given = exchange(&members[3].place.slots, with: SlotSet())
+        members[2].place.slots.formUnion(given)
+        members[3].report?.flags = [.isDraining, .holdsKeys]
+
+        let decision = Policy(Fleet(members), replicaCount: 0, writeQuorum: 0).next()
+
+        #expect(decision?.step == nil)
+        #expect(decision?.reason == "n30 is draining, and still has keys, although it has no slot.")
+        members[3].report?.flags = .isDraining
+        #expect(Policy(Fleet(members), replicaCount: 0, writeQuorum: 0).next()?.reason == "It is drained.")
+    }
+
     @Test mutating func `frees a replica whose primary was forgotten`() {
         var members = members([["a"], ["b"], ["c"], ["a", "b"]])
         members.remove(at: 3)
