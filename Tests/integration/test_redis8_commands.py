@@ -144,13 +144,29 @@ def move(g):
     return ["LMOVEM", g.one_of("l", "m"), g.one_of("l", "m"), *g.random.choices(["LEFT", "RIGHT"], k=2), *count]
 
 
-#: The digest of Redis 7.0 spells some scores differently, such as 0.1, but none of these.
 MEMBER_MOVES = [
     lambda g: ["ZADD", "y", g.one_of("0.25", "inf", "1e3", "-7"), g.small(1, 9), 2, g.small(1, 9)],
     lambda g: ["ZMOVE", *g.random.sample("yz", 2), *g.one_of(["MIN"], ["MAX", "COUNT", 2], ["BYSCORE", 0, 5])],
     lambda g: ["ZMOVEMEMBER", "y", "z", *g.one_of([], ["NX"], ["XX"]), "MEMBERS", 2, g.small(1, 9), g.small(1, 9)],
     lambda g: ["MOVE", g.one_of("z", "m"), 1, "REPLACE"],
 ]
+
+
+def digest(wire):
+    return wire.call("DEBUG", "DIGEST")
+
+
+def values(wire):
+    """Replaces the digest of Redis 7.0, which spells some scores differently, such as 0.1."""
+    found = {}
+    for database in reversed(range(16)):
+        for key in wire.pipeline([("SELECT", database), ("KEYS", "*")])[1]:
+            kind, value, end = wire.pipeline([("TYPE", key), ("DEBUG", "DIGEST-VALUE", key), ("PEXPIRETIME", key)])
+            if kind == "zset":
+                words = wire.call("ZRANGE", key, 0, -1, "WITHSCORES")
+                value = list(zip(words[::2], map(float, words[1::2]), strict=True))
+            found[database, key] = (value, end)
+    return found
 
 
 @pytest.mark.parametrize("kind", ["redis", "valkey", "redis8", "apus"])
@@ -168,13 +184,14 @@ def test_every_kind_of_replica_gets_the_same_data(start, kind):
         wire.call("RPUSH", "long", *range(2000))
         wire.call("LMOVEM", "long", "moved", "LEFT", "LEFT", "COUNT", 1500, "BULK")
         assert wire.call("WAIT", 1, 5000) == 1
-        assert copy.call("DEBUG", "DIGEST") == wire.call("DEBUG", "DIGEST")
+        assert digest(copy) == digest(wire)
         wire.call("FLUSHALL")
         for _ in range(100):
             wire.pipeline([generator.command() for _ in range(20)])
             assert wire.call("WAIT", 1, 5000) == 1
             times = [("PEXPIRETIME", key) for key in [*KEYS, "l", "m"]]
-            assert copy.pipeline([("DEBUG", "DIGEST"), *times]) == wire.pipeline([("DEBUG", "DIGEST"), *times]), SEED
+            assert digest(copy) == digest(wire) or kind == "redis" and values(copy) == values(wire), SEED
+            assert copy.pipeline(times) == wire.pipeline(times), SEED
     assert "CRITICAL" not in replica.log()
 
 
