@@ -8,7 +8,7 @@ import time
 import pytest
 
 from archives import Archive, moment
-from gateways import TAGS, Cluster, Repeater, is_error, multi, start_member
+from gateways import TAGS, Cluster, Repeater, is_error, multi, slot_of, start_member
 from nodes import APUS, ROOT
 from standbys import DEBUG, changes, commands, contents, form, lines, words
 from wire import wait_for, wait_for_value
@@ -170,6 +170,23 @@ def test_transactions_are_whole_and_moves_are_invisible(start, archive, workers)
     assert [words(group[0])[2] for group in groups] == wire.call("LRANGE", "{b}", 0, -1)
     assert b"".join(words(line)[2] for line in changes(feed) if line["keys"] == ["{b}3"]) == wire.call("GET", "{b}3")
     assert {line["type"] for line in feed} == {"change", "cursor"}
+
+
+def test_a_move_key_by_key_hides_no_change_of_an_expiry(start, archive):
+    source, target = form(start, 2, *archive.options)
+    archive.catch_up()
+    slot, end = slot_of("{b}"), 4_102_444_800_000
+    source.wire().pipeline([("SET", "{b}", 1, "PXAT", end), ("SET", "{b}late", 1)])
+    assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id) == "OK"
+    assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id) == "OK"
+
+    # The second key arrives as it would on a target whose clock is ahead.
+    assert target.call("RESTORE-ASKING", "{b}late", 1, source.call("DUMP", "{b}late"), "ABSTTL") == "OK"
+    assert target.call("CLIENT", "PAUSE", 200, "WRITE") == "OK"
+    assert source.call("MIGRATE", *target.address, "{b}", 0, 10_000) == "OK"
+
+    assert target.wire().pipeline([("ASKING",), ("PEXPIRETIME", "{b}")]) == ["OK", end]
+    assert commands(lines(archive)) == [f"SET {{b}} 1 PXAT {end}", "SET {b}late 1", "DEL {b}late"]
 
 
 def test_flushes_and_functions_appear_once_and_commands_rebuild_the_data(start, archive):

@@ -89,11 +89,12 @@ extension KeyCommands {
         if entry.withEntry({ $0.isVolatileSet }) {
             try call.requireUpgradedCluster()
         }
+        let isMoved = call.command.flags.contains(.asking) && call.host.presence(ofSlot: key.slot) == .importing
         if lifetime != 0, expiry <= keyspace.now, keyspace.lazyExpiry == .remove {
-            if keyspace.remove(key, in: call.database) {
-                call.didChange(key, .deleted)
-                call.propagate("DEL", key)
-            }
+            let wasThere = keyspace.remove(key, in: call.database)
+            if wasThere { call.didChange(key, .deleted) }
+            // The source logs its removal as a move, so the readers of the archive must learn of the expiry here.
+            if wasThere || isMoved && call.host.isArchived { call.propagate("DEL", key) }
             return call.reply.ok()
         }
         if let room, case let needed = entry.withEntry({ keyspace.memoryUsage(of: $0) }), needed > room,
@@ -114,9 +115,7 @@ extension KeyCommands {
         call.notifyReplacement(of: former, by: type, key)
         // This must follow `attach`, because `attach` counts as an access under some eviction policies.
         options.noteAccess(of: key, in: keyspace, database: call.database)
-        if call.command.flags.contains(.asking), call.host.presence(ofSlot: key.slot) == .importing {
-            call.propagateMove()
-        }
+        if isMoved { call.propagateMove() }
         func propagate(_ payload: Bytes) {
             call.propagate("RESTORE", key, lifetime == 0 ? 0 : expiry, payload, "REPLACE", "ABSTTL")
         }

@@ -71,6 +71,9 @@ package final class Transfer: @unchecked Sendable {
     package var keepsExpired = false
     package var result = Result()
 
+    /// A lifetime grows by the time of the transfer. The readers of an archive see no moves, and would miss that.
+    var sendsExactExpiries: Bool { keepsExpired || clock != nil }
+
     package init(
         to target: TransferTarget,
         database: Int64,

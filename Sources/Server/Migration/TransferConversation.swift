@@ -100,12 +100,12 @@ struct TransferConversation {
             if let expiry = keyCopy.expiry {
                 // A key that has expired in the meantime is not sent. The TTL is at least 1, because 0 means no expiry.
                 guard expiry >= now || transfer.keepsExpired else { continue }
-                lifetime = max(1, transfer.keepsExpired ? expiry : expiry - now)
+                lifetime = max(1, transfer.sendsExactExpiries ? expiry : expiry - now)
             }
             let name = transfer.asks ? "RESTORE-ASKING" : "RESTORE"
             var words = [Array(name.utf8), keyCopy.key, Array("\(lifetime)".utf8), keyCopy.payload]
             if transfer.replaces { words.append(Array("REPLACE".utf8)) }
-            if transfer.keepsExpired { words.append(Array("ABSTTL".utf8)) }
+            if transfer.sendsExactExpiries { words.append(Array("ABSTTL".utf8)) }
             appendCommand(words)
             expected.append(.keyCopy(index))
             if keyCopy.isBlessed { bless(keyCopy.key) }
