@@ -6,17 +6,17 @@ import Testing
 @testable import ApusCommands
 
 @Suite struct `A cursor` {
-    /// Results of Redis 7.0.15, which reads cursors with strtoul.
+    /// Results of strtoul, with which Redis and Valkey read cursors.
     @Test(arguments: [
         ("0", 0), ("5\0x", 5), ("17", 17), ("", 0), ("+5", 5), ("007", 7), ("18446744073709551615", UInt64.max),
         ("-1", UInt64.max),
-        ("-18446744073709551615", 1),
+        ("-18446744073709551615", 1), (" 1", 1), ("\t\n +5", 5),
     ])
     func `can have any form that strtoul accepts`(text: String, number: UInt64) {
         #expect(Array(text.utf8).withBytes { ScanCursor($0) }?.number == number)
     }
 
-    @Test(arguments: ["x", "-", "+", "1x", " 1", "1 ", "18446744073709551616", "1.5", "0x10", "--1"])
+    @Test(arguments: ["x", "-", "+", "1x", "+ 1", "1 ", "18446744073709551616", "1.5", "0x10", "--1"])
     func `cannot have other forms`(text: String) {
         #expect(Array(text.utf8).withBytes { ScanCursor($0) } == nil)
     }

@@ -320,4 +320,19 @@ private final class RemoteCommand: Sendable {
         #expect(reply.hasPrefix("*2 $1 0 *4 "))
         #expect(Set(reply.split(separator: " ").dropFirst(5)) == ["$1", "a", "b", "c", "d"])
     }
+
+    @Test(arguments: [1, 4], [("SCAN", ""), ("BLESS SCAN", "NO-EVICT")])
+    func `locks the partition of its cursor in each spelling`(workers: Int, command: (name: String, flag: String)) {
+        let client = TestNode(workers: workers).client()
+        for key in 0..<500 { client.say("SET \(key) 1", "BLESS SET \(key) NO-EVICT") }
+        let expected = client.say("\(command.name) 3 \(command.flag) COUNT 1")
+        #expect(expected.hasPrefix("*2 "))
+
+        for cursor in [" 3", "\\t3", "+3", "003", " +3", "3\\x00x"] {
+            let request = "\(command.name) \"\(cursor)\" \(command.flag) COUNT 1"
+
+            #expect(client.say(request) == expected)
+            #expect(client.say("MULTI", request, "EXEC") == "+OK +QUEUED *1 \(expected)")
+        }
+    }
 }

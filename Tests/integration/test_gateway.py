@@ -7,7 +7,7 @@ import pytest
 
 import differential
 import test_redis8_mode
-from gateways import TAGS, SharedCluster, fields, is_error, multi, shard_of
+from gateways import TAGS, SharedCluster, fields, is_error, multi, shard_of, slot_of
 from wire import command, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
@@ -258,6 +258,16 @@ class TestSeveralShards:
             for words in ("SCAN", cursor), ("SCAN", cursor, "COUNT", (1 << 63) - 1), ("HSCAN", "{a}", cursor):
                 assert int(wire.call(*words)[0]) < 1 << 53
         assert wire.call("SCAN", "x") == "ERR invalid cursor"
+
+    def test_white_space_before_a_cursor_leads_to_the_same_shard(self, cluster):
+        wire = cluster.connect(cluster.primaries[0])
+        wire.pipeline([("SET", key, 1) for key in KEYS])
+        script = "return redis.call('SCAN', ARGV[1], 'COUNT', 1000)"
+
+        for key in KEYS:
+            slot = slot_of(key)
+            assert key.encode() in wire.call("SCAN", f" {slot}", "COUNT", 1000)[1]
+            assert key.encode() in wire.call("EVAL", script, 0, f"\t{slot}")[1]
 
 
 class TestOrder:

@@ -10,10 +10,12 @@ public struct ScanCursor: Equatable, Sendable {
 
     init(number: UInt64) { self.number = number }
 
-    /// Parses a number like C's `strtoul`, as Redis does: a sign may precede the digits, a minus negates the number, a
-    /// zero byte ends the text, and an empty text is 0.
+    /// Parses a number like C's `strtoul`, as Redis does: white space and a sign may precede the digits, a minus negates
+    /// the number, a zero byte ends the text, and an empty text is 0.
+    ///
+    /// The result chooses the partition that is locked, and the shard. So a command must get its cursor from here, too.
     public init?(_ argument: Bytes) {
-        let text = argument[0..<(argument.firstIndex(of: 0) ?? argument.count)]
+        let text = argument[0..<(argument.firstIndex(of: 0) ?? argument.count)].withoutLeadingSpace
         guard !text.isEmpty else {
             self.init(number: 0)
             return
@@ -51,13 +53,18 @@ extension Call {
     /// Returns the argument at `index` as a cursor. An empty text and negative 64-bit integers are accepted only with
     /// `compatible-version 7.0`, and leading white space only without it.
     func scanCursor(_ index: Int) throws(CommandError) -> ScanCursor {
-        var text = arguments[index]
-        while !followsRedis70, !text.isEmpty, text[0] == UInt8(ascii: " ") || (0x09...0x0d).contains(text[0]) {
-            text = text[1..<text.count]
-        }
-        guard let cursor = ScanCursor(text), followsRedis70 || !text.isEmpty && (parseInteger(text) ?? 0) >= 0 else {
-            throw .text("ERR invalid cursor")
-        }
+        let argument = arguments[index]
+        let text = argument.withoutLeadingSpace
+        let isAccepted = followsRedis70 ? text.count == argument.count : !text.isEmpty && (parseInteger(text) ?? 0) >= 0
+        guard isAccepted, let cursor = ScanCursor(argument) else { throw .text("ERR invalid cursor") }
         return cursor
+    }
+}
+
+extension Bytes {
+    fileprivate var withoutLeadingSpace: Bytes {
+        var start = 0
+        while start < count, self[start] == UInt8(ascii: " ") || (0x09...0x0d).contains(self[start]) { start += 1 }
+        return self[start..<count]
     }
 }
