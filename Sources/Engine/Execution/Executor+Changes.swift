@@ -135,11 +135,11 @@ extension Executor: CallHost {
         if settings.hotKeyPercent > 0 { core.hotKeys.remove { [placement] in placement.slot(of: $0) == slot } }
         let selected = call.database
         defer { call.database = selected }
-        var count = 0
-        for database in 0..<call.databaseCount {
-            call.database = database
-            // Replicas remove no key by themselves, so those that have expired need their DEL, too.
-            count += keyspace.withLazyExpiry(keyspace.lazyExpiry == .hide ? .ignore : keyspace.lazyExpiry) {
+        // Replicas remove no key by themselves, so those that have expired need their DEL, too.
+        return keyspace.withLazyExpiry(keyspace.lazyExpiry == .hide ? .ignore : keyspace.lazyExpiry) {
+            var count = 0
+            for database in 0..<call.databaseCount {
+                call.database = database
                 if call.isRecorded || adopted.isBroadcasting {
                     keyspace.forEachKey(inSlot: slot, of: database) { entry in
                         call.propagate("DEL", entry.key)
@@ -147,10 +147,10 @@ extension Executor: CallHost {
                         return true
                     }
                 }
-                return keyspace.flush(slot: slot, of: database, lazily: lazily, preserving: true)
+                count += keyspace.flush(slot: slot, of: database, lazily: lazily, preserving: true)
             }
+            return count
         }
-        return count
     }
 
     public var mayReadAllKeys: Bool { access.mayReadAllKeys }
