@@ -45,7 +45,7 @@ BASICS = [
     planned(parts.UNIT_LIBRARY, 60, DEBUG),
     planned(parts.REFERENCES, 10, DEBUG, mode=Mode.IDLE),
     planned(debug(parts.SIMULATE), 40, DEBUG, "--seeds 2 --minutes 1", Mode.IDLE),
-    planned(debug(parts.COMMANDS), 40, DEBUG, "10000"),
+    planned(debug(parts.COMMANDS), 40, DEBUG, "60000 --per-node 5000"),
     planned(debug(parts.BUS), 40, DEBUG, "2000"),
 ]
 

@@ -88,11 +88,15 @@ model_in_turns() {
     model --only "$(basename "${files[$(turn) % ${#files[@]}]}" .pml): "
 }
 
-# Sends random calls to nodes in one process.
-fuzz_commands() { timeout 600 "$simulator" commands --calls "${1:-1000000}" --payloads Tests/PersistenceTests; }
+fuzz_seed() { echo "${FUZZ_SEED:-$((RANDOM << 15 | RANDOM))}"; }
+
+# fuzz_commands [CALLS [OPTION ...]] sends random calls to nodes in one process.
+fuzz_commands() {
+    timeout 600 "$simulator" commands --calls "${1:-1000000}" --seed "$(fuzz_seed)" --payloads Tests/PersistenceTests "${@:2}"
+}
 
 # Sends mutated packets and nodes.conf files to nodes in one process.
-fuzz_bus() { timeout 600 "$simulator" fuzz --packets "${1:-50000}" --first "$RANDOM"; }
+fuzz_bus() { timeout 600 "$simulator" fuzz --packets "${1:-50000}" --first "$(fuzz_seed)"; }
 
 # Most tests spend their time waiting for servers, so there are more processes than cores. A process takes a run of
 # tests, which share their servers, and then helps the others.
@@ -113,7 +117,7 @@ chaos() {
     PYTHONPATH=Tests/integration:Tests/fuzz "${wrapper[@]}" "$python" Tests/chaos/chaos.py "$@"
 }
 
-fuzz() { timeout 7200 "$python" Tests/fuzz/fuzz.py "$@"; }
+fuzz() { timeout 7200 "$python" Tests/fuzz/fuzz.py --seed "$(fuzz_seed)" "$@"; }
 
 conformance() { timeout 7200 "$python" Tests/conformance/conformance.py "$@"; }
 
