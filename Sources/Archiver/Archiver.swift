@@ -112,6 +112,7 @@ package final class Archiver: Sendable {
             parts.withLock { parts in
                 marker.adopt(parts.claims, donors: [])
                 parts.marker = marker
+                spareImportedKeys(parts)
             }
             send(.diskFailed(nil))
             tendSoon()
@@ -140,7 +141,10 @@ package final class Archiver: Sendable {
     private func stop(_ marker: Marker) {
         spoolLog()
         spooler.withLock { spooler in
-            parts.withLock { $0.marker = nil }
+            parts.withLock { parts in
+                parts.marker = nil
+                spareImportedKeys(parts)
+            }
             spooler?.close(forgettingLog: true)
         }
         marker.end()
@@ -170,9 +174,16 @@ package final class Archiver: Sendable {
             parts.claims.recoveringSlots = recovering
             let donors = parts.claims.adopt(map, epoch: epoch, isArchiving: clock.isUsed)
             parts.marker?.adopt(parts.claims, donors: donors)
+            spareImportedKeys(parts)
             return parts.claims.claim != former && parts.marker != nil
         }
         if isNews { tendSoon() }
+    }
+
+    /// After a MIGRATE that has timed out, the source still serves a key of which this node has a copy. The readers of
+    /// the archive would take the expiry or the eviction of that copy for the end of the key.
+    private func spareImportedKeys(_ parts: Parts) {
+        storage.core.pinnedKeys.spare(slots: parts.marker == nil ? [] : Set(parts.claims.claim.importing))
     }
 
     // MARK: On the first worker

@@ -62,7 +62,7 @@ public final class Core: @unchecked Sendable {
     /// Only `StandbyShard` changes these two. The second is that of the running batch.
     let standbyCell = Mutex(StandbyRecord())
     let nextStandbyRecord = Mutex<StandbyRecord?>(nil)
-    let pinnedKeys: PinnedKeys
+    package let pinnedKeys: PinnedKeys
     let workspaces: Workspaces
     /// The messages for each worker.
     public let inboxes: [Mailbox<Message>]

@@ -121,7 +121,7 @@ extension Keyspace {
         guard !isProtected(database, policy) else { return nil }
         var start = evictionPosition.slot
         while let slot = self[database].slotWithKeys(from: start) {
-            if !policy.isVolatileOnly || self[database][slot].volatileCount > 0 {
+            if !policy.isVolatileOnly || self[database][slot].volatileCount > 0, !isSpared(slot: slot) {
                 if slot != evictionPosition.slot { (evictionPosition.slot, evictionPosition.bucket) = (slot, 0) }
                 return slot
             }

@@ -23,10 +23,17 @@ public enum ExpiryRule: Sendable {
 
 extension Keyspace {
     /// Runs `body` with another `lazyExpiry`.
-    package func withLazyExpiry<Result>(_ mode: LazyExpiry, _ body: () -> Result) -> Result {
+    package func withLazyExpiry<Result, Failure>(_ mode: LazyExpiry, _ body: () throws(Failure) -> Result)
+        throws(Failure) -> Result
+    {
         let former = exchange(&lazyExpiry, with: mode)
         defer { lazyExpiry = former }
-        return body()
+        return try body()
+    }
+
+    /// Like `contains`, but never removes an expired key.
+    package func hasLivingEntry(_ key: Key, in database: Int) -> Bool {
+        withLazyExpiry(lazyExpiry == .remove ? .hide : lazyExpiry) { contains(key, in: database) }
     }
 
     /// Treats the expired key at `place` as `lazyExpiry` requires.
@@ -181,7 +188,11 @@ extension Keyspace {
             if slot != self[database].expirySlot { self[database].expiryBucket = 0 }
             self[database].expirySlot = slot
             budget -= Cost.table
-            tally.add(expire(inSlot: slot, of: database, budget: &budget))
+            if isSpared(slot: slot) {
+                (self[database].expirySlot, self[database].expiryBucket) = (slot + 1, 0)
+            } else {
+                tally.add(expire(inSlot: slot, of: database, budget: &budget))
+            }
         }
         if tally.examined > 0 { expiredShare += (Double(tally.expired) / Double(tally.examined) - expiredShare) / 20 }
         self[database].recentExpiries.add(tally)

@@ -220,15 +220,18 @@ extension Keyspace {
         after fetch: (any ColdFetch)? = nil,
         budget: inout Int
     ) {
+        let isSpared = isSpared(slot: key.slot)
         // If the key itself has expired, `findKey` removes and unlists it.
-        guard let place = findKey(key, in: database, writing: true) else { return }
+        let found = withLazyExpiry(isSpared ? .ignore : lazyExpiry) { findKey(key, in: database, writing: true) }
+        guard let place = found else { return }
         let entry = place.entry
+        let mustWait = isSpared || isPinned(entry)
         guard let cold = entry.cold else {
-            guard isPinned(entry) else { return expireFields(of: entry, key, in: database, budget: &budget) }
+            guard mustWait else { return expireFields(of: entry, key, in: database, budget: &budget) }
             return list(entry.elements, under: key, in: database, at: now)
         }
         let expiry = cold.fieldExpiry ?? now
-        guard expiry < now, !isPinned(entry), fetch != nil || !dueHashes.isFull || !cold.holder.isOnDisk,
+        guard expiry < now, !mustWait, fetch != nil || !dueHashes.isFull || !cold.holder.isOnDisk,
             dueHashes.canRead(cold, after: fetch, orFetchFor: StoredKey(key, in: database))
         else {
             if dueHashes.isFull {

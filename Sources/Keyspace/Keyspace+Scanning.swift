@@ -113,7 +113,7 @@ extension Keyspace {
             let entry = self[database][slot].randomEntry(using: &random)
             guard isExpired(entry) else { return entry }
             // With `.hide`, expired keys stay, and all keys may be expired. So an expired one is returned.
-            guard lazyExpiry == .remove else { return entry }
+            guard lazyExpiry == .remove, !isSpared(slot: slot) else { return entry }
             let head = self[database][slot].chainHead(of: environment.hasher.hash(of: entry.key), holding: entry)
             removeExpired(in: head, slot: slot, of: database)
             finishPass(slot: slot, in: database)
@@ -130,7 +130,9 @@ extension Keyspace {
 
     /// Visits the unexpired keys of a chain. First removes the expired keys if `lazyExpiry` is `.remove`.
     func visit(_ chain: Bucket, slot: Int, in database: Int, while body: (Entry) -> Bool) {
-        if chain.mayContainVolatile, lazyExpiry == .remove { removeExpired(in: chain, slot: slot, of: database) }
+        if chain.mayContainVolatile, lazyExpiry == .remove, !isSpared(slot: slot) {
+            removeExpired(in: chain, slot: slot, of: database)
+        }
         chain.forEachPosition { place in isExpired(place.entry) || body(place.entry) }
     }
 

@@ -1,4 +1,5 @@
-// Keys that must neither expire nor be evicted, because a transaction across shards has reserved them.
+// Keys that must neither expire nor be evicted, because a transaction across shards has reserved them, and slots whose
+// keys are removed only by commands.
 
 public import ApusProtocol
 internal import Synchronization
@@ -16,6 +17,8 @@ internal import Synchronization
     )
     private let hasKeys = Atomic<Bool>(false)
     private let unlistedCount = Atomic<Int>(0)
+    private let sparedSlots = Mutex<Set<Int>>([])
+    private let hasSparedSlots = Atomic<Bool>(false)
     fileprivate let firstDelayedExpiry = Atomic<Int64>(.max)
     fileprivate let delayedDatabases = Atomic<UInt64>(0)
 
@@ -47,6 +50,19 @@ internal import Synchronization
         firstDelayedExpiry.store(time ?? .max, ordering: .releasing)
     }
 
+    /// Keeps eviction, active expiry and scans from removing keys and fields of these slots, and of no others.
+    /// A command still removes an expired key that it names.
+    public func spare(slots: Set<Int>) {
+        sparedSlots.withLock { spared in
+            spared = slots
+            hasSparedSlots.store(!slots.isEmpty, ordering: .releasing)
+        }
+    }
+
+    fileprivate func spares(slot: Int) -> Bool {
+        hasSparedSlots.load(ordering: .acquiring) && sparedSlots.withLock { $0.contains(slot) }
+    }
+
     fileprivate func contains(_ hash: @autoclosure () -> UInt64) -> Bool {
         guard hasKeys.load(ordering: .acquiring) else { return false }
         let hash = hash()
@@ -62,6 +78,8 @@ internal import Synchronization
 
 extension Keyspace {
     func isPinned(_ entry: Entry) -> Bool { pinnedKeys?.contains(environment.hasher.hash(of: entry.key)) == true }
+
+    func isSpared(slot: Int) -> Bool { pinnedKeys?.spares(slot: slot) == true }
 
     func outlivesExpiry(_ entry: Entry, in databases: DatabaseMask = .all) -> Bool {
         guard let pinnedKeys else { return false }

@@ -295,6 +295,23 @@ private struct Run {
         #expect(keyspace.volatileCollectionCount(in: 0) == 0)
     }
 
+    @Test func `stay in a spared slot, and expire afterwards`() {
+        let (keyspace, pinned) = (Keyspace.slotted(), PinnedKeys())
+        Self.filled(keyspace)
+        keyspace.pinnedKeys = pinned
+        pinned.spare(slots: [keyspace.with("{0}:0") { $0.slot }])
+
+        keyspace.now += 1000
+        while keyspace.expireFieldsSlice(budget: 100) {}
+        #expect(keyspace.volatileCollectionCount(in: 0) > 0)
+        keyspace.checkInvariants()
+
+        pinned.spare(slots: [])
+        keyspace.now += 1
+        while keyspace.expireFieldsSlice(budget: 100) {}
+        #expect(keyspace.volatileCollectionCount(in: 0) == 0)
+    }
+
     @Test func `are no longer listed after a flush of their slot or database`() {
         let keyspace = Keyspace.slotted()
         Self.filled(keyspace)

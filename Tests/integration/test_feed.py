@@ -186,6 +186,9 @@ def test_a_move_key_by_key_hides_no_change_of_an_expiry(start, archive):
     assert source.call("MIGRATE", *target.address, "{b}", 0, 10_000) == "OK"
 
     assert target.wire().pipeline([("ASKING",), ("PEXPIRETIME", "{b}")]) == ["OK", end]
+    for node in (target, source):
+        assert node.call("CLUSTER", "SETSLOT", slot, "NODE", target.id) == "OK"
+    wait_for_value(1, lambda: target.call("DBSIZE"))
     assert commands(lines(archive)) == [f"SET {{b}} 1 PXAT {end}", "SET {b}late 1", "DEL {b}late"]
 
 

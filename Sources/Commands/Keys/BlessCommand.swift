@@ -26,6 +26,7 @@ extension KeyCommands {
             arity: .exactly(4),
             keys: .one(at: 2, [.readWrite, .update]),
             flags: isOn ? [.write, .denyoom, .fast] : [.write, .fast],
+            traits: isOn ? .completesMove : [],
             group: .generic,
             since: "8.12.0",
             categories: ["dangerous"],
@@ -34,7 +35,11 @@ extension KeyCommands {
             guard call.arguments[3].isWord("NO-EVICT") else { throw .syntax }
             if isOn { try call.requireUpgradedCluster() }
             let key = call.key(2)
-            let isChanged = call.keyspace(of: key).setBlessed(isOn, key, in: call.database)
+            let keyspace = call.keyspace(of: key)
+            if call.mayBeStaleCopy(key), !keyspace.hasLivingEntry(key, in: call.database), !call.host.isReplaying {
+                throw .noSuchKey
+            }
+            let isChanged = keyspace.setBlessed(isOn, key, in: call.database)
             // A snapshot omits a key that expires while it runs.
             guard isChanged != nil || call.host.isReplaying else { throw .noSuchKey }
             if isChanged == true { call.didChange(key, .generic(isOn ? "bless" : "unbless")) }

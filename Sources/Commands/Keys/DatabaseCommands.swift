@@ -135,7 +135,7 @@ extension KeyCommands {
                 attempts -= 1
                 if !call.shows(entry) {
                     if attempts == 0 { break }
-                } else if attempts == 0 || chosen.contains(call.key(of: entry.key), in: call.database) {
+                } else if attempts == 0 || chosen.hasLivingEntry(call.key(of: entry.key), in: call.database) {
                     return call.reply.bulk(entry.key)
                 }
             }

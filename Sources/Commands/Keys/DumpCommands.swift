@@ -76,9 +76,22 @@ extension KeyCommands {
         let options = try RestoreOptions(call)
         let key = call.key(1)
         let keyspace = call.keyspace(of: key)
-        guard options.replaces || !keyspace.contains(key, in: call.database, writing: true) else {
-            throw .text("BUSYKEY Target key name already exists.")
+        let isMoved = call.command.flags.contains(.asking) && call.host.presence(ofSlot: key.slot) == .importing
+        let keepsExpired = isMoved && call.mayBeStaleCopy(key)
+        func exists() -> Bool {
+            keepsExpired
+                ? keyspace.hasLivingEntry(key, in: call.database)
+                : keyspace.contains(key, in: call.database, writing: true)
         }
+        guard options.replaces || !exists() else { throw .text("BUSYKEY Target key name already exists.") }
+        try keyspace.withLazyExpiry(keepsExpired ? .ignore : keyspace.lazyExpiry) { () throws(CommandError) in
+            try store(key, in: keyspace, options, isMoved: isMoved, call)
+        }
+    }
+
+    private static func store(_ key: Key, in keyspace: Keyspace, _ options: RestoreOptions, isMoved: Bool, _ call: Call)
+        throws(CommandError)
+    {
         let lifetime = try call.integer(2)
         guard lifetime >= 0 else { throw .text("ERR Invalid TTL value, must be >= 0") }
         // A time that overflows wraps to one in the past, as in Redis.
@@ -89,12 +102,11 @@ extension KeyCommands {
         if entry.withEntry({ $0.isVolatileSet }) {
             try call.requireUpgradedCluster()
         }
-        let isMoved = call.command.flags.contains(.asking) && call.host.presence(ofSlot: key.slot) == .importing
         if lifetime != 0, expiry <= keyspace.now, keyspace.lazyExpiry == .remove {
-            let wasThere = keyspace.remove(key, in: call.database)
-            if wasThere { call.didChange(key, .deleted) }
-            // The source logs its removal as a move, so the readers of the archive must learn of the expiry here.
-            if wasThere || isMoved && call.host.isArchived { call.propagate("DEL", key) }
+            if keyspace.remove(key, in: call.database) {
+                call.didChange(key, .deleted)
+                call.propagate("DEL", key)
+            }
             return call.reply.ok()
         }
         if let room, case let needed = entry.withEntry({ keyspace.memoryUsage(of: $0) }), needed > room,
@@ -138,6 +150,12 @@ extension KeyCommands {
             throw .text("ERR Bad data format")
         }
     }
+}
+
+extension Call {
+    /// Whether the source of a move may still serve the key, as after a MIGRATE that has timed out. The commands of the
+    /// move then leave an expired key in place, because the readers of the archive would apply its DEL.
+    func mayBeStaleCopy(_ key: Key) -> Bool { host.isArchived && host.presence(ofSlot: key.slot) == .importing }
 }
 
 /// The options after the payload of RESTORE.

@@ -42,6 +42,8 @@ public struct CommandTraits: OptionSet, Sendable {
 
     /// It sends its keys to another node, and completes on another thread after its partitions were unlocked.
     public static let migratesKeys = CommandTraits(rawValue: 1 << 11)
+    /// After ASKING, it completes a key that MIGRATE has sent.
+    public static let completesMove = CommandTraits(rawValue: 1 << 33)
     /// Its key is a cursor, which names a slot and is never missing.
     public static let hasCursorAsKey = CommandTraits(rawValue: 1 << 12)
     /// It looks at its keys without using them, so HOTKEYS does not count them.

@@ -182,7 +182,7 @@ struct ConditionView {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
         let reportsDisk = writeRefusal?.isAboutDisk == true && work.command.traits.contains(.reportsDiskFailure)
         if reportsDisk || work.flags.contains(.write),
-            let refusal = refusalOfWrites(for: work.session, keepsData: reportsDisk || isMove(work.command))
+            let refusal = refusalOfWrites(for: work.session, keepsData: reportsDisk || isMove(work))
         {
             return refusal
         }
@@ -196,9 +196,8 @@ struct ConditionView {
     }
 
     /// Whether a command takes keys of an open slot to their new owner.
-    private func isMove(_ command: Command) -> Bool {
-        (command.flags.contains(.asking) || command.traits.contains(.migratesKeys))
-            && slotMap.map { $0.openSlots != OpenSlots() } == true
+    private func isMove(_ work: WorkUnit) -> Bool {
+        work.session.movesKeys(with: work.command) && slotMap.map { $0.openSlots != OpenSlots() } == true
     }
 
     /// Returns why the session must not write.

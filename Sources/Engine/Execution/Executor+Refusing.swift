@@ -142,6 +142,12 @@ extension Session {
     /// Ends the effect of ASKING, which applies to one command, or to the transaction that this command begins.
     func endAsking() { if transaction == nil { obstacles.remove(.asking) } }
 
+    /// Whether the command is MIGRATE, or one that MIGRATE sends.
+    func movesKeys(with command: Command) -> Bool {
+        command.flags.contains(.asking) || command.traits.contains(.migratesKeys)
+            || command.traits.contains(.completesMove) && obstacles.contains(.asking) && transaction == nil
+    }
+
     /// Notes that the command after CLIENT REPLY SKIP begins.
     func beginSkip() { if replyMode == .skipNext { replyMode = .skipping } }
 

@@ -149,7 +149,7 @@ extension Executor {
             if !obstacles.isEmpty { readCounter() }
             let showsExpiredKeys =
                 obstacles.contains(.importSource) && showExpiredKeys()
-                || obstacles.contains(.refusesWrites) && standby.showExpiredKeys(to: command)
+                || obstacles.contains(.refusesWrites) && standby.showExpiredKeys(to: command, of: session)
             defer { if showsExpiredKeys { restoreExpiryMode() } }
             return call.countingReads(!obstacles.contains(.repeatsReads)) {
                 keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, firstKey, session) }

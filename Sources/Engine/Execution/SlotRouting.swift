@@ -70,7 +70,9 @@ struct SlotRouting {
         // Queued commands may create and delete keys before EXEC, which checks all of them.
         let isQueued = session.transaction != nil && !command.flags.contains(.transactional)
         let route = map.route(slot, traits) {
-            isQueued ? KeyPresence(distinctCount: keys.count, missingCount: 0) : presence(of: keys)
+            isQueued
+                ? KeyPresence(distinctCount: keys.count, missingCount: 0)
+                : presence(of: keys, isImporting: map.importSource(of: slot) != nil)
         }
         if route == .handOver, isQueued { return nil }
         // While a slot moves, the key in the other database may be on either node.
@@ -93,14 +95,17 @@ struct SlotRouting {
         return keys
     }
 
-    private func presence(of keys: [RoutedKey]) -> KeyPresence {
+    /// - Parameter isImporting: the source may still serve the keys, so expired copies must stay.
+    private func presence(of keys: [RoutedKey], isImporting: Bool) -> KeyPresence {
+        func exists(_ key: Key, in database: Int) -> Bool {
+            let keyspace = executor.call.keyspace(of: key)
+            return isImporting ? keyspace.hasLivingEntry(key, in: database) : keyspace.contains(key, in: database)
+        }
         var seen: Set<KeyName> = []
         var missing = 0
         for routed in keys
         where seen.insert(KeyName(routed.key.bytes.array, in: routed.database)).inserted {
-            if !routed.isCursor, !executor.call.keyspace(of: routed.key).contains(routed.key, in: routed.database) {
-                missing += 1
-            }
+            if !routed.isCursor, !exists(routed.key, in: routed.database) { missing += 1 }
         }
         return KeyPresence(distinctCount: seen.count, missingCount: missing)
     }

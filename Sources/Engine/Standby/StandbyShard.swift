@@ -54,11 +54,8 @@ package struct StandbyShard {
     /// A move key by key must take the expired keys along, because a later change of the source may need them. Returns
     /// whether the locked partitions show them until `restoreExpiryMode`.
     @inline(never)
-    func showExpiredKeys(to command: Command) -> Bool {
-        let isOfMove =
-            if case .slot = command.scope { true } else {
-                command.traits.contains(.migratesKeys) || command.flags.contains(.asking)
-            }
+    func showExpiredKeys(to command: Command, of session: Session) -> Bool {
+        let isOfMove = if case .slot = command.scope { true } else { session.movesKeys(with: command) }
         guard isOfMove, executor.adopted.standby.isOn, !executor.isReplaying else { return false }
         for keyspace in executor.call.hold.all { keyspace.lazyExpiry = .ignore }
         return true
