@@ -3,6 +3,7 @@
 internal import ApusAdmin
 internal import ApusArchive
 internal import ApusCluster
+internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusProtocol
@@ -91,19 +92,28 @@ struct CutWriter {
     }
 
     /// Passes each shard to `output` as an RDB file, with nil after it. Returns the intents that are open.
+    ///
+    /// The keys that are imported one by one come first, so that those of their source replace them.
     func export(to output: @escaping @Sendable (Bytes?) throws -> Void) throws -> [TimelineID: Set<TransactionID>] {
-        var open: [TimelineID: Set<TransactionID>] = [:]
-        for part in cut.parts {
-            let (node, intents) = try replay(part)
+        func pass(_ slots: SlotSet, of node: ScratchNode, without departed: [ImportedWrites] = []) throws {
             guard !node.hasPartialCopy else { throw PartialCopy() }
             let failure = Mutex<(any Error)?>(nil)
-            _ = node.dump(SlotSet([part.slots, part.importing].joined()), aliveAt: .min, hasDefinitions: true) {
-                piece in
+            _ = node.dump(slots, without: departed, aliveAt: .min, hasDefinitions: true) { piece in
                 guard failure.withLock({ $0 == nil }) else { return }
                 do { try output(piece) } catch { failure.withLock { $0 = error } }
             }
             if let error = failure.withLock({ $0 }) { throw error }
             try output(nil)
+        }
+        let departed = try cut.parts.filter { !$0.importing.isEmpty }.map { part in
+            var writes = ImportedWrites(in: part.importing, since: cut.time - Catalog.toleranceMilliseconds)
+            try pass(part.importing, of: replay(part) { writes.follow($0, $1) }.node)
+            return writes
+        }
+        var open: [TimelineID: Set<TransactionID>] = [:]
+        for part in cut.parts {
+            let (node, intents) = try replay(part)
+            try pass(part.slots, of: node, without: departed)
             open[part.route.legs.last?.timeline.id ?? 0] = Set(intents.map(\.intent.id))
         }
         return open
@@ -148,7 +158,9 @@ struct CutWriter {
         return node
     }
 
-    private func replay(_ part: Cut.Part) throws -> (node: ScratchNode, open: [(intent: Intent, since: Int64)]) {
+    private func replay(_ part: Cut.Part, observer: (LogReader.Entry, CommandTable) -> Void = { _, _ in }) throws
+        -> (node: ScratchNode, open: [(intent: Intent, since: Int64)])
+    {
         let notes = part.route.legs.flatMap(\.timeline.notes)
         let head = try self.archive.head(of: part.route.base)
         let byteCount = part.route.legs.flatMap(\.run.segments).reduce(
@@ -184,7 +196,9 @@ struct CutWriter {
                 until: cut.time,
                 onObject: progress.add
             ) { entry in
+                observer(entry, node.commands)
                 switch entry {
+                case .move: break
                 case .time(let marked): time = marked
                 case .settings(let settings): try node.adopt(settings)
                 case .unloggedChange:

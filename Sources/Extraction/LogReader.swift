@@ -20,6 +20,8 @@ struct LogReader {
         case unloggedChange
         /// Whether the shard is a standby in the middle of a copy from here on.
         case partialCopy(Bool)
+        /// The next change only moves a key within the cluster.
+        case move
         /// A change, SELECT, MULTI or EXEC, under its original name. It is valid during the visit.
         case command(Arguments)
     }
@@ -107,6 +109,8 @@ struct LogReader {
                     (settings, mayDiffer) = (named, true)
                 } else if UnloggedChanges.isRecord(words[1]) {
                     try visit(.unloggedChange)
+                } else if words[1].begins(with: Call.moveRecord) {
+                    try visit(.move)
                 } else if PlacementRule(record: words[1]) != nil {
                     try visit(.command(words))
                 } else if let record = try? StandbyRecord(words[1]), record.role != .joining {

@@ -79,7 +79,7 @@ struct LogSearch {
         try read(leg, from: start, until: end) { [query, table, isWanted] entry in
             switch entry {
             case .time(let marked): (time, isInRange) = (marked, nil)
-            case .unloggedChange: break
+            case .unloggedChange, .move: break
             case .settings(let new): settings = new
             case .record(.intent(let intent)):
                 intents[intent.id] = OpenIntent(

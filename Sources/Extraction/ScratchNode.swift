@@ -151,16 +151,19 @@ final class ScratchNode {
     /// Writes the keys of some slots as an RDB file, and returns their number.
     func dump(
         _ slots: SlotSet,
+        without departed: [ImportedWrites] = [],
         aliveAt wallTime: Int64,
         hasDefinitions: Bool,
         to output: @escaping @Sendable (Bytes) -> Void
     ) -> Int {
         withKeys { [storage = node.storage] call in
-            var (keyCount, hasAll) = (0, slots.count == slotCount)
+            var (keyCount, hasAll) = (0, slots.count == slotCount && departed.isEmpty)
+            func isWanted(_ key: Bytes, in database: Int) -> Bool {
+                let slot = call.executor.placement.slot(of: key, in: database)
+                return slots.contains(slot) && !departed.contains { $0.contains(key, in: database, slot: slot) }
+            }
             storage.dump(call, hasDefinitions: hasDefinitions, to: output) { entry, database in
-                let isChosen =
-                    entry.expiry ?? .max >= wallTime
-                    && (hasAll || slots.contains(call.executor.placement.slot(of: entry.key, in: database)))
+                let isChosen = entry.expiry ?? .max >= wallTime && (hasAll || isWanted(entry.key, in: database))
                 if isChosen { keyCount += 1 }
                 return isChosen
             }

@@ -1,0 +1,37 @@
+// Finds the keys that clients have changed on the target of a move key by key, just before a cut.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusProtocol
+
+/// A key that both ends of a move have counts on the source, because the target may have a stale copy from a MIGRATE
+/// that has timed out. These keys are the exception: they have left the source, whose clock is slightly ahead.
+struct ImportedWrites: Sendable {
+    private let slots: SlotSet
+    private let startTime: Int64
+    private var keys: Set<KeyName> = []
+    private var (time, database, isMove) = (Int64(0), 0, false)
+
+    /// - Parameter slots: those that the shard imports.
+    init(in slots: SlotSet, since startTime: Int64) { (self.slots, self.startTime) = (slots, startTime) }
+
+    mutating func follow(_ entry: LogReader.Entry, _ table: CommandTable) {
+        switch entry {
+        case .time(let marked): time = marked
+        case .move: isMove = true
+        case .command(let words):
+            guard let command = table.command(recordedAs: words), command.arity.allows(words.count) else { return }
+            if command.traits.contains(.selectsDatabase) { return database = Int(parseInteger(words[1]) ?? 0) }
+            guard !exchange(&isMove, with: false), time >= startTime else { return }
+            command.forEachKey(in: words, selected: database, databaseCount: Int(Int32.max)) {
+                keys.insert(KeyName(words[$0].array, in: $1))
+            }
+        default: break
+        }
+    }
+
+    func contains(_ key: Bytes, in database: Int, slot: Int) -> Bool {
+        slots.contains(slot) && keys.contains(KeyName(key.array, in: database))
+    }
+}
