@@ -11,7 +11,7 @@ package struct ClaimTracker: Sendable {
     package private(set) var node: UInt64 = 0
     /// Why the cluster cannot have an archive.
     package private(set) var obstacle: String?
-    /// Whether the node has got its slots as the replica of their owner, and not by a move.
+    /// Whether the last map has given the node its slots as the replica of their owner, and not by a move.
     package private(set) var isPromoted = false
     private var wasReplica = false
     private var mapped = Claim()
@@ -36,7 +36,7 @@ package struct ClaimTracker: Sendable {
         // A primary that has restarted with older data waits to be replaced. These data were never those of its shard.
         if map.health == .ok || !map.isPrimary { hasRejoined = true }
         let former = exchange(&mapped, with: hasOlderGateway || !hasRejoined ? Claim() : Claim(map, epoch: epoch))
-        isPromoted = (exchange(&wasReplica, with: !map.isPrimary) || isPromoted) && !mapped.isEmpty
+        isPromoted = exchange(&wasReplica, with: !map.isPrimary) && !mapped.isEmpty
         if map.health == .ok, !claim.isEmpty { hasServed = true }
         let lacksSlots =
             (map.health == .ok || hasServed && !claim.isEmpty) && (0..<slotCount).contains { map.owner(of: $0) == nil }

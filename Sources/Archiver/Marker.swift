@@ -55,7 +55,7 @@ final class Marker: ChangeMarker {
         /// For the next note.
         var node: UInt64 = 0
         var donors: Set<UInt64> = []
-        /// See `ClaimTracker.isPromoted`.
+        /// Whether the node was promoted, and has begun no timeline since.
         var isPromoted = false
         /// By how much the clock was ahead of the last mark from the primary; nil if its primary has sent none.
         var clockLead: Int64?
@@ -148,7 +148,7 @@ final class Marker: ChangeMarker {
             assert(origin.isPromotionWithOtherData, "the record of the unlogged changes lies before the first mark")
         }
         // A replica that has lost track of the log would look like the target of a move.
-        if state.isPromoted, origin.parent == 0 { state.donors.insert(Note.outsideDonor) }
+        if exchange(&state.isPromoted, with: false), origin.parent == 0 { state.donors.insert(Note.outsideDonor) }
         let timeline = TimelineID.random(in: 1 ... .max)
         state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
         (state.origin, state.serial, state.archivedOffset, state.noteDueTime) = (origin, 0, 0, 0)
@@ -289,7 +289,8 @@ final class Marker: ChangeMarker {
     /// The claim is in the log before the next change.
     func adopt(_ claims: ClaimTracker, donors: Set<UInt64>) {
         state.withLock { state in
-            (state.node, state.isPromoted) = (claims.node, claims.isPromoted)
+            state.node = claims.node
+            state.isPromoted = (state.isPromoted || claims.isPromoted) && !claims.claim.isEmpty
             state.donors.formUnion(donors)
             if exchange(&state.claim, with: claims.claim) != claims.claim { requireNote(&state) }
         }

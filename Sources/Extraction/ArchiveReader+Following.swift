@@ -17,6 +17,11 @@ extension ArchiveReader {
         try Feed(archive, catalog, after: cut(at: time), feedOptions)
     }
 
+    /// Throws a `FeedBreak` if the source has lost data between a cursor and a logical time.
+    package func requireNoLoss(after cursor: FeedCursor, through time: Int64) throws {
+        try feed(at: cursor).requireNoLoss(through: time, in: catalog)
+    }
+
     /// Passes the data of a logical time to `output` as RDB files, with nil after each. They include the expired keys.
     ///
     /// - Returns: the feed of the later changes. It also has the rest of the transactions that are open in the files.

@@ -40,7 +40,8 @@ package final class Feed {
     private var obstacle = StepBuilder.Obstacle.horizon
     private var rollbacks: [FeedStep.Rollback] = []
     private var newcomer: ShardHistory.Entry?
-    private var replacement: (log: ShardLog, note: Note)?
+    /// The shards whose slots go on without their log, in the order of time.
+    private var replacements: [(log: ShardLog, note: Note)] = []
     /// Where the search for the next object of a silent shard goes on.
     private var searchTime: Int64?
     /// Whether an error has left the logs in an unknown state.
@@ -77,9 +78,14 @@ package final class Feed {
             "the write quorum of the slots \(Self.text(of: log.history.lastClaim?.claim.slots))"
         case .transaction:
             "the end of a transaction across shards. The slots \(Self.text(of: horizon?.slots)) have the oldest log"
-        case .horizon, .overflow: "the log of the slots \(Self.text(of: horizon?.slots))"
+        case .horizon, .overflow:
+            "the log of the slots \(Self.text(of: horizon?.slots))"
+                + (awaitsFormerOwner ? ". They have a new primary, and the former one has not logged a move" : "")
         }
     }
+
+    /// Whether the log that the feed waits for may never go on. A move whose source is slow looks the same.
+    package var awaitsFormerOwner: Bool { wantedLog.map { lineage.hasLaterOwner(than: $0.history) } == true }
 
     /// Whether a failover has taken back a part of the log before the cursor.
     package var isOnLostBranch: Bool {
@@ -117,6 +123,22 @@ package final class Feed {
         return step
     }
 
+    /// Reads on until the next change, and returns what keeps the feed from getting there.
+    package func breakBeforeNextChange() throws -> FeedBreak? {
+        do {
+            while true {
+                if let step = try next() {
+                    guard step.entries.isEmpty, step.rollbacks.isEmpty else { return nil }
+                } else {
+                    guard !isAtEnd else { return nil }
+                    try fetch()
+                }
+            }
+        } catch let cause as FeedBreak {
+            return cause
+        }
+    }
+
     private func take(through end: Int64, _ builder: StepBuilder) throws -> FeedStep {
         let skews = logs.compactMap(\.skew).sorted()
         var next = cursor
@@ -138,15 +160,15 @@ package final class Feed {
 
     /// Throws if the log that the next step needs will not come.
     private func requireWayOn() throws {
-        if let (log, note) = replacement, log === wantedLog || horizon?.time ?? 0 >= min(note.time, log.readTime) {
+        for (log, note) in replacements where log === wantedLog || horizon?.time ?? 0 >= min(note.time, log.readTime) {
             let (time, isUnlogged) = (note.time, log.hasUnloggedChange || note.origin.isPromotionWithOtherData)
-            let slots = "the slots \(Self.text(of: log.history.lastClaim?.claim.owned))"
+            let slots = log.history.lastClaim?.claim.owned
+            guard isUnlogged else { throw Self.loss(of: slots, at: time, moment(time, log)) }
             throw FeedBreak(
-                kind: isUnlogged ? .unloggedChange : .replacedData,
+                kind: .unloggedChange,
                 time: time,
-                description: isUnlogged
-                    ? "At \(moment(time, log)), \(slots) of the source have got a change that is not in the log."
-                    : "At \(moment(time, log)), \(slots) of the source have begun anew, as after a restart without data or a recovery."
+                description:
+                    "At \(moment(time, log)), the slots \(Self.text(of: slots)) of the source have got a change that is not in the log."
             )
         }
         guard let log = wantedLog, log.hasHole || log.history.entries.isEmpty || lineage.origin(of: log.timeline) == nil
@@ -165,6 +187,21 @@ package final class Feed {
             description: oldest > log.readTime
                 ? "The retention has overtaken the cursor: the log after \(moment(log.readTime, log)) is deleted."
                 : "The archive has a gap: the log of the slots \(Self.text(of: log.history.lastClaim?.claim.slots)) after \(moment(log.readTime, log)) is missing."
+        )
+    }
+
+    /// Throws if a copy of a later time would lack data that the source had at the cursor.
+    package func requireNoLoss(through time: Int64, in catalog: Catalog) throws {
+        guard let (slots, note) = lineage.firstLoss(after: cursor.time, through: time) else { return }
+        throw Self.loss(of: slots, at: note.time, WallTime(catalog.wallTime(at: note.time)))
+    }
+
+    private static func loss(of slots: SlotSet?, at time: Int64, _ moment: WallTime) -> FeedBreak {
+        FeedBreak(
+            kind: .replacedData,
+            time: time,
+            description:
+                "At \(moment), the slots \(text(of: slots)) of the source have begun anew, as after a restart without data or a recovery."
         )
     }
 
@@ -200,7 +237,7 @@ package final class Feed {
         }
         var horizon = Horizon(of: logs, lineage, after: cursor.time)
         if let newcomer { horizon.limit(to: newcomer.note.time, for: newcomer.note.claim.slots) }
-        if let (log, note) = replacement { horizon.limit(to: min(note.time, log.readTime), for: horizon.slots) }
+        for (log, note) in replacements { horizon.limit(to: min(note.time, log.readTime), for: horizon.slots) }
         (self.horizon, mustRewind) = (horizon, false)
         isAtEnd = hasListedAll && !isNew && before == logs.map(\.timeline) && wantedLog?.nextObjects().isEmpty != false
     }
@@ -253,14 +290,14 @@ package final class Feed {
 
     private func surveyShards() {
         newcomer = lineage.firstNewcomer(besides: logs.map(\.history), after: cursor.time)
-        replacement = logs.compactMap { log in lineage.replacement(of: log.history).map { (log, $0) } }.min {
+        replacements = logs.compactMap { log in lineage.replacement(of: log.history).map { (log, $0) } }.sorted {
             $0.1.time < $1.1.time
         }
     }
 
     /// Begins to read a shard that has got its first slots.
     private func admitNewcomer() throws -> Bool {
-        guard let entry = newcomer, case let note = entry.note, note.time < replacement?.note.time ?? .max,
+        guard let entry = newcomer, case let note = entry.note, note.time < replacements.first?.note.time ?? .max,
             let mark = try archive.search(
                 entry.timeline,
                 during: note.time...Int64.max,

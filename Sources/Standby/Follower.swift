@@ -58,8 +58,6 @@ final class Follower {
     private var sourceCopy: SourceCopy?
     /// Why the feed has given no step since.
     private var lastBreak: String?
-    /// The last break that only an operator may pass.
-    private var loss: FeedBreak?
     /// In steady milliseconds.
     private var (committedAt, advancedAt) = (Int64(0), Clock.steadyMilliseconds())
 
@@ -112,6 +110,9 @@ final class Follower {
         idle = nil
         var reader = try open(url)
         let (time, wallTime) = try skipSourceCopy(from: wanted.moment(in: reader), in: reader, within: limit)
+        if case .firstAfter = wanted, let cursor = try data.state().progress.cursor {
+            try reader.requireNoLoss(after: cursor, through: time)
+        }
         let fixedTime: Int64 = if case .newest = wanted { 0 } else { time }
         guard try fixedTime == 0 || reader.archiveID == data.state().progress.cursor?.archiveID ?? reader.archiveID
         else {
@@ -140,8 +141,9 @@ final class Follower {
 
     /// Throws if the newest copy would end at the loss at which the standby has stopped, and so change nothing.
     func requireTimeAfterLoss(in url: String, within limit: Limit) throws {
-        guard let loss, case let state = try data.state(), state.fault.isEmpty, case let reader = try open(url),
-            reader.archiveID == state.progress.cursor?.archiveID,
+        guard case let state = try data.state(), state.fault.isEmpty, let cursor = state.progress.cursor,
+            case let reader = try open(url), reader.archiveID == cursor.archiveID,
+            let loss = try? reader.feed(at: cursor).breakBeforeNextChange(), loss.kind != .unloggedChange,
             try CopyTime.newest(limit).moment(in: reader).time <= loss.time
         else { return }
         throw ArchiveError("\(loss) There is no later time to copy yet. Try again when the source has uploaded a base.")
@@ -229,10 +231,7 @@ final class Follower {
             try data.runChores()
             try adoptDefinitions(from: feed.archive)
             return outcome
-        } catch let cause as FeedBreak where cause.kind != .unloggedChange {
-            loss = cause
-            throw cause
-        } catch let cause as FeedBreak {
+        } catch let cause as FeedBreak where cause.kind == .unloggedChange {
             guard try data.state().role != .yielded else { throw cause }
             let time = max(cause.time, progress.cursor?.time ?? 0)
             do { try copy(from: progress.url, .firstAfter(time), within: limit) } catch {
@@ -299,7 +298,7 @@ final class Follower {
         let now = Clock.steadyMilliseconds()
         let isSilent = now - advancedAt > state.progress.patienceMilliseconds
         var (next, quiet) = (batch.next, state)
-        next.progress.failure = lastBreak ?? (isSilent ? "The standby waits for \(feed.awaited)." : "")
+        next.progress.failure = lastBreak ?? (isSilent ? Self.explainSilence(of: feed) : "")
         next.progress.wallTime = max(next.progress.wallTime, wallTime ?? 0)
         (quiet.progress.cursor, quiet.progress.wallTime) = (next.progress.cursor, next.progress.wallTime)
         guard batch.commandCount > 0 || next != quiet || isDue || now - committedAt >= Self.heartbeatMilliseconds else {
@@ -308,6 +307,11 @@ final class Follower {
         next.progress.intervalMilliseconds = feed.intervalMilliseconds
         try data.commit(batch) { $0 = next }
         (committedAt, idle) = (now, nil)
+    }
+
+    private static func explainSilence(of feed: Feed) -> String {
+        let advice = " If it is gone for good, promote the standby, or let `apus cluster standby` copy again."
+        return "The standby waits for \(feed.awaited)." + (feed.awaitsFormerOwner ? advice : "")
     }
 
     /// Returns false if the step must begin a batch of its own.

@@ -113,6 +113,14 @@ import Testing
         #expect(try source.read(resumes: true) == ["SET a 1", "SET b 1"])
     }
 
+    @Test func `stops at a timeline that begins in the same step of the clock as the one before`() throws {
+        let next = first.restarted()
+        next.write("SET b 1")
+        for log in [next, second] { try log.upload(through: 1100) }
+
+        #expect(throws: FeedBreak.self) { try source.read(resumes: false) }
+    }
+
     @Test(arguments: [false, true])
     func `has a write that a failover takes back only without a quorum, and then says so`(hasQuorum: Bool) throws {
         first.confirmedOffset = hasQuorum ? 0 : nil

@@ -37,6 +37,8 @@ final class WrittenLog {
     private(set) var offset: Int64
     private let archive: Archive
     private var origin: TimelineOrigin
+    /// Nil if its server has the number of the timeline.
+    private var node: UInt64?
     private var (bytes, notes) = ([UInt8](), [Note]())
     private var (serial, markedTime, needsNote) = (Int64(0), Int64(0), true)
 
@@ -50,6 +52,14 @@ final class WrittenLog {
         let next = WrittenLog(id + 100, owning: 0..<0, in: archive)
         (next.claim.owned, next.offset, next.time, next.confirmedOffset) = (claim.owned, offset, start, confirmedOffset)
         (next.origin.offset, next.origin.time, next.origin.parent, next.origin.predecessor) = (offset, start, id, id)
+        return next
+    }
+
+    /// Returns the log with which the same server goes on at once, without a parent.
+    func restarted() -> WrittenLog {
+        let next = WrittenLog(id + 100, owning: 0..<0, in: archive)
+        (next.claim, next.offset, next.time, next.node) = (claim, offset, origin.time, node ?? id)
+        (next.origin.offset, next.origin.time) = (offset, origin.time)
         return next
     }
 
@@ -82,7 +92,7 @@ final class WrittenLog {
         if exchange(&needsNote, with: false) {
             serial += 1
             notes.append(Note(serial: serial, time: time, origin: origin, claim: claim))
-            notes[notes.count - 1].node = id
+            notes[notes.count - 1].node = node ?? id
             mark.note = notes.last
         }
         (mark.serial, mark.wallTime) = (serial, time)

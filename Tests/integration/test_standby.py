@@ -227,16 +227,19 @@ def test_a_source_that_has_lost_its_data_does_not_empty_the_standby(start, sourc
     assert standby.call("INCR", "precious") == 2
 
 
-def test_a_new_copy_is_refused_until_the_source_has_a_time_after_its_loss(start, archive):
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_new_copy_is_refused_until_the_source_has_a_time_after_its_loss(start, archive, restarts):
     source = start("apus", *archive.options, *DEBUG, "--save", "", "--enable-protected-configs", "yes")
     archive.catch_up()
-    standby = start("apus", "--standby-of", archive.url)
+    standby = start("apus", "--standby-of", archive.url, "--appendonly", "yes")
     catch_up(standby)
     assert source.call("CONFIG", "SET", "archive-url", "") == "OK"
     wait_for(lambda: status(source)["archive_enabled"] == "0", what="the archive is off")
     source.call("DEBUG", "POPULATE", 3000)
     source.call("CONFIG", "SET", "rdb-key-save-delay", 100_000, "archive-url", archive.url)
     fails(standby, "have begun anew")
+    if restarts:
+        standby.restart()
 
     assert "no later time to copy yet" in tool.run("standby", standby, "--yes", code=1).stderr
     assert state(standby)["copies"] == "1"
@@ -290,7 +293,10 @@ def test_a_change_that_fails_stops_the_standby_for_good(start, source, archive):
 def test_expired_keys_move_key_by_key_and_a_single_shard_grows(start, source, archive):
     first, second = form(start, 1, "--standby-of", archive.url, spares=1)
     source.call("CONFIG", "SET", "import-mode", "yes")
-    source.call("SET", "{a}", 1, "PX", 1)
+    with source.wire() as wire:
+        wire.pipeline(
+            [("CLIENT", "IMPORT-SOURCE", "ON"), ("SET", "{a}", 1, "PX", 1), ("BLESS", "SET", "{a}", "NO-EVICT")]
+        )
     catch_up(first)
     with Repeater(lambda _: source.call("INCR", "{b}")):
         assert first.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 0, 5000, "NODE", second.id) == "OK"
@@ -307,6 +313,7 @@ def test_expired_keys_move_key_by_key_and_a_single_shard_grows(start, source, ar
         assert wire.pipeline([("CLIENT", "IMPORT-SOURCE", "ON"), ("PERSIST", "{a}")]) == ["OK", 1]
 
     assert catch_up(second)["copies"] == "1" and contents([first, second]) == contents([source])
+    assert second.call("BLESS", "GET", "{a}") == [b"NO-EVICT"]
 
 
 def test_a_move_takes_expired_keys_from_the_replicas_too(start, source, archive):

@@ -98,15 +98,42 @@ struct Lineage {
     func replacement(of history: ShardHistory) -> Note? {
         guard let last = history.lastClaim else { return nil }
         let adoption = takeovers.lastAdoption.map(\.time).flatMap { $0 > last.origin.time ? $0 : nil }
-        let rivals = notes.filter { !history.family.contains($0.key) }.values.joined().filter { note in
-            guard note.time >= last.time, note.claim.owned.overlaps(last.claim.owned) else { return false }
+        let rivals = laterClaims(than: history).filter { note in
             let isSameServer =
                 note.node == last.node && (note.node != 0 || note.claim.epoch == 0 && last.claim.epoch == 0)
+            // Two timelines can begin within one step of the clock.
+            let isLater = (note.origin.time, note.origin.offset) > (last.origin.time, last.origin.offset)
             return note.donors.contains(Note.outsideDonor) || note.time >= adoption ?? .max
-                || note.origin.time > last.origin.time
-                    && (isSameServer || history.family.contains(note.origin.predecessor))
+                || isLater && (isSameServer || history.family.contains(note.origin.predecessor))
         }
         return rivals.min { $0.time < $1.time }
+    }
+
+    /// Returns the first replacement between two times that has not come from a change outside the log.
+    func firstLoss(after start: Int64, through end: Int64) -> (slots: SlotSet, note: Note)? {
+        var (seen, losses) = (Set<TimelineID>(), [(slots: SlotSet, note: Note)]())
+        for timeline in notes.keys where !seen.contains(timeline) {
+            let history = history(through: timeline)
+            seen.formUnion(history.family)
+            guard let last = history.lastClaim, let note = replacement(of: history), note.time > start,
+                note.time <= end, !note.origin.isPromotionWithOtherData
+            else { continue }
+            let isAdopted = takeovers.lastAdoption.map { $0.time > start && $0.time <= note.time } == true
+            if note.origin.predecessor != 0 || note.donors.contains(Note.outsideDonor) || isAdopted {
+                losses.append((last.claim.owned, note))
+            }
+        }
+        return losses.min { $0.note.time < $1.note.time }
+    }
+
+    /// Whether another shard has slots that this one still owns by its last claim.
+    func hasLaterOwner(than history: ShardHistory) -> Bool { !laterClaims(than: history).isEmpty }
+
+    private func laterClaims(than history: ShardHistory) -> [Note] {
+        guard let last = history.lastClaim else { return [] }
+        return notes.filter { !history.family.contains($0.key) }.values.joined().filter {
+            $0.time >= last.time && $0.claim.owned.overlaps(last.claim.owned)
+        }
     }
 
     /// Whether a note has slots from a shard that has not uploaded its own claim to them.

@@ -1,0 +1,158 @@
+"""A standby keeps its keys when two faults of its source meet, and says what has happened."""
+
+import time
+
+import pytest
+
+import tool
+from archives import Archive
+from gateways import is_error, slot_of
+from standbys import DEBUG, catch_up, contents, fails, form, state
+from wire import wait_for_value
+
+pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
+
+HIDDEN_WRITE = ("EVAL", "redis.set_repl(redis.REPL_NONE) redis.call('INCR', 'hidden')", 0)
+#: The first of two shards has the key "{b}", and the second "{a}".
+SLOT = slot_of("{b}")
+
+
+@pytest.fixture
+def archive(tmp_path):
+    return Archive(tmp_path)
+
+
+def follow(start, archive, *options):
+    archive.catch_up()
+    standby = start("apus", *DEBUG, "--standby-of", archive.url, *options)
+    catch_up(standby)
+    return standby
+
+
+def open_slot(slot, source, target):
+    assert target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.id) == "OK"
+    assert source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.id) == "OK"
+
+
+def send_stale_copy(key, source, target, expiry=0):
+    """Does what a MIGRATE does whose reply is lost."""
+    assert target.call("RESTORE-ASKING", key, expiry, source.call("DUMP", key), "ABSTTL") == "OK"
+
+
+@pytest.mark.parametrize("ending", ["completed", "abandoned"])
+def test_the_end_of_a_stale_copy_deletes_no_key(start, archive, workers, ending):
+    source, target = form(start, 2, *archive.options, *DEBUG, "--io-threads", workers)
+    standby = follow(start, archive)
+    keys = ["{b}late", "{b}early", "{b}hash"]
+    source.call("MSET", "{b}late", 1, "{b}early", 1)
+    source.call("HSET", "{b}hash", "f", 1, "g", 2)
+    source.call("HPEXPIRE", "{b}hash", 60_000, "FIELDS", 1, "f")
+    open_slot(SLOT, source, target)
+
+    send_stale_copy("{b}late", source, target, 1)
+    send_stale_copy("{b}early", source, target, int(time.time() * 1000) + 100)
+    target.wire().pipeline([("HSET", "{a}", "f", 1, "g", 2), ("HPEXPIRE", "{a}", 500, "FIELDS", 1, "f")])
+    assert target.call("RESTORE-ASKING", "{b}hash", 0, target.call("DUMP", "{a}")) == "OK"
+    wait_for_value(1, lambda: target.call("HLEN", "{a}"))
+    time.sleep(0.3)
+    target.call("DEL", "{a}")
+    target.wire().pipeline([("SCAN", 0, "COUNT", 1000), ("RANDOMKEY",), ("KEYS", "*"), ("GET", "{b}late")])
+    assert is_error(target.wire().pipeline([("ASKING",), ("BLESS", "SET", "{b}late", "NO-EVICT")])[1], "ERR no such")
+    target.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", 1)
+    assert is_error(target.call("SET", "{a}", 1), "OOM")
+    target.call("CONFIG", "SET", "maxmemory", 0)
+
+    if ending == "completed":
+        assert source.call("MIGRATE", *target.address, "", 0, 10_000, "KEYS", *keys[:2]) == "OK"
+        assert source.call("MIGRATE", *target.address, keys[2], 0, 10_000, "REPLACE") == "OK"
+    for node in (target, source):
+        outcome = ("NODE", target.id) if ending == "completed" else ("STABLE",)
+        assert node.call("CLUSTER", "SETSLOT", SLOT, *outcome) == "OK"
+
+    assert catch_up(standby)["copies"] == "1"
+    assert standby.call("MGET", *keys[:2]) == [b"1", b"1"] and standby.call("HLEN", keys[2]) == 2
+
+
+def test_a_copy_takes_the_key_of_the_source_of_a_move(start, archive):
+    first, second = form(start, 2, *archive.options, *DEBUG)
+    archive.catch_up()
+    for tag, source, target in ("{b}", first, second), ("{a}", second, first):
+        source.call("MSET", tag, "stale", f"{tag}moved", 1)
+        open_slot(slot_of(tag), source, target)
+        send_stale_copy(tag, source, target)
+        source.call("SET", tag, "new")
+        assert source.call("MIGRATE", *target.address, f"{tag}moved", 0, 10_000) == "OK"
+
+    standby = follow(start, archive)
+
+    assert standby.call("MGET", "{a}", "{b}", "{a}moved", "{b}moved") == [b"new", b"new", b"1", b"1"]
+
+
+@pytest.mark.parametrize("change", [HIDDEN_WRITE, ("DEBUG", "RELOAD", "NOSAVE")], ids=["script", "reload"])
+def test_the_copy_for_an_unlogged_change_passes_no_empty_restart(start, archive, change):
+    source = start("apus", *archive.options, *DEBUG, "--save", "")
+    source.call("MSET", *[word for number in range(3000) for word in (number, number)])
+    standby = follow(start, archive)
+    source.save()
+    source.call("CONFIG", "SET", "rdb-key-save-delay", 100_000)
+    assert not is_error(source.call(*change))
+    fails(standby, "not in the log")
+
+    source.kill()
+    (source.folder / "dump.rdb").unlink()
+    source.start()
+
+    fails(standby, "have begun anew")
+    assert standby.call("DBSIZE") == 3000
+    tool.run("standby", standby, "--yes")
+    assert catch_up(standby)["copies"] == "2" and standby.call("DBSIZE") == 0
+
+
+def test_unlogged_changes_of_a_promoted_replica_are_no_loss(start, archive):
+    source, heir = form(start, 1, *archive.options, *DEBUG, "--repl-diskless-sync-delay", 0, spares=1)
+    source.call("SET", "precious", 1)
+    assert heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
+    heir.wait_for_link()
+    standby = follow(start, archive)
+    assert heir.call("CLUSTER", "FAILOVER") == "OK"
+    wait_for_value(1, lambda: heir.call("INCR", "a"), 30)
+
+    assert not is_error(heir.call(*HIDDEN_WRITE))
+    wait_for_value(b"1", lambda: standby.call("GET", "hidden"), 60)
+    heir.save()
+    for _ in range(3):
+        assert heir.call("INCR", "a") > 1 and heir.call("DEBUG", "RELOAD", "NOSAVE") == "OK"
+
+    assert catch_up(standby)["status"] == "ok" and contents([standby]) == contents([heir])
+
+
+def test_two_shards_restart_empty_in_the_reverse_order_of_their_ends(start, archive):
+    nodes = form(start, 2, *archive.options, "--save", "")
+    assert nodes[0].call("SET", "{b}", 1) == "OK"
+    standby = follow(start, archive)
+
+    for node in nodes:
+        node.kill()
+        time.sleep(0.7)
+    for node in reversed(nodes):
+        node.start()
+        time.sleep(0.7)
+
+    fails(standby, "have begun anew")
+    assert standby.call("GET", "{b}") == b"1"
+
+
+def test_slots_that_were_taken_from_a_dead_primary_need_an_operator(start, archive):
+    lost, other = form(start, 2, *archive.options)
+    assert lost.call("SET", "{b}", 1) == "OK"
+    standby, lost_id = follow(start, archive), lost.id
+
+    lost.kill()
+    assert other.call("CLUSTER", "FORGET", lost_id) == other.call("CLUSTER", "ADDSLOTSRANGE", 0, 8191) == "OK"
+    wait_for_value("OK", lambda: other.call("SET", "{b}", 2), 30)
+
+    fails(standby, "the former one has not logged a move. If it is gone for good")
+    assert standby.call("GET", "{b}") == b"1" and state(standby)["copies"] == "1"
+    archive.catch_up()
+    tool.run("standby", standby, "--yes")
+    assert catch_up(standby)["copies"] == "2" and standby.call("GET", "{b}") == b"2"
