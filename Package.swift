@@ -248,6 +248,7 @@ let package = Package(
             dependencies: modules(
                 belowEngine + [
                     "Engine", "Transactions", "Link", "Storage", "Archive", "NodeCommands", "Feed", "Standby",
+                    "Extraction",
                 ]
             ),
             swiftSettings: rules
