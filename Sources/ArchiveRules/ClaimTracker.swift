@@ -50,7 +50,9 @@ package struct ClaimTracker: Sendable {
             return []
         }
         if lastOwners.isEmpty { lastOwners = Array(repeating: node, count: slotCount) }
-        let donors = Set(mapped.owned.subtracting(former.owned).lazy.map { [lastOwners] in lastOwners[$0] })
+        var donors = Set(mapped.owned.subtracting(former.owned).lazy.map { [lastOwners] in lastOwners[$0] })
+        // A replica has the keys itself. Readers must not wait for its primary, which may have died before its first note.
+        if isPromoted { donors.insert(node) }
         var last: (index: NodeIndex, node: UInt64)?
         for slot in 0..<slotCount {
             guard let owner = map.owner(of: slot) else { continue }

@@ -5,7 +5,7 @@ import time
 import pytest
 
 import tool
-from archives import Archive
+from archives import Archive, status
 from gateways import is_error, slot_of
 from standbys import DEBUG, catch_up, contents, fails, form, state
 from wire import wait_for_value
@@ -124,6 +124,25 @@ def test_unlogged_changes_of_a_promoted_replica_are_no_loss(start, archive):
         assert heir.call("INCR", "a") > 1 and heir.call("DEBUG", "RELOAD", "NOSAVE") == "OK"
 
     assert catch_up(standby)["status"] == "ok" and contents([standby]) == contents([heir])
+
+
+def test_the_standby_passes_a_primary_that_has_died_before_its_first_note(start, archive):
+    options = ("--repl-diskless-sync-delay", 0, "--enable-protected-configs", "yes")
+    source, heir = form(start, 1, *archive.options, *options, spares=1)
+    assert source.call("SET", "a", 1) == heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
+    heir.wait_for_link()
+    standby = follow(start, archive)
+    assert heir.call("CONFIG", "SET", "archive-url", "") == "OK"
+    wait_for_value("0", lambda: status(heir)["archive_enabled"])
+    assert heir.call("ACL", "SETUSER", "default", "-psync", "-sync") == "OK"
+
+    assert heir.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
+    wait_for_value(b"slave", lambda: source.call("ROLE")[0], 30)
+    heir.kill()
+    assert source.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
+    wait_for_value(2, lambda: source.call("INCR", "a"), 30)
+
+    assert catch_up(standby)["copies"] == "1" and standby.call("GET", "a") == b"2"
 
 
 def test_two_shards_restart_empty_in_the_reverse_order_of_their_ends(start, archive):
