@@ -113,6 +113,17 @@ import Testing
         #expect(try source.read(resumes: true) == ["SET a 1", "SET b 1"])
     }
 
+    @Test func `knows a donor that has got a new id since its last move`() throws {
+        (first.time, second.time, first.donors) = (1050, 1050, [second.id])
+        (first.claim.owned, second.claim) = (SlotSet(0..<slotCount), Claim())
+        first.write("SET a 1")
+        try source.upload(through: 1050)
+        second.node = 77
+        try source.upload(through: 1100)
+
+        #expect(try source.read(resumes: false) == ["SET a 1"])
+    }
+
     @Test func `stops at a timeline that begins in the same step of the clock as the one before`() throws {
         let next = first.restarted()
         next.write("SET b 1")

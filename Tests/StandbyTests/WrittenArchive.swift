@@ -32,13 +32,15 @@ final class WrittenLog {
     let id: TimelineID
     var time: Int64 = 1000
     var claim: Claim { didSet { needsNote = true } }
+    /// Nil if its server has the number of the timeline.
+    var node: UInt64? { didSet { needsNote = true } }
+    /// For the next note.
+    var donors: [UInt64] = []
     /// Nil without a write quorum.
     var confirmedOffset: Int64?
     private(set) var offset: Int64
     private let archive: Archive
     private var origin: TimelineOrigin
-    /// Nil if its server has the number of the timeline.
-    private var node: UInt64?
     private var (bytes, notes) = ([UInt8](), [Note]())
     private var (serial, markedTime, needsNote) = (Int64(0), Int64(0), true)
 
@@ -93,6 +95,7 @@ final class WrittenLog {
             serial += 1
             notes.append(Note(serial: serial, time: time, origin: origin, claim: claim))
             notes[notes.count - 1].node = node ?? id
+            notes[notes.count - 1].donors = exchange(&donors, with: [])
             mark.note = notes.last
         }
         (mark.serial, mark.wallTime) = (serial, time)

@@ -139,9 +139,8 @@ struct Lineage {
     /// Whether a note has slots from a shard that has not uploaded its own claim to them.
     func lacksDonor(of note: Note) -> Bool {
         guard !note.donors.isEmpty, !note.donors.contains(Note.outsideDonor) else { return false }
-        return !notes.values.lazy.compactMap(\.last).contains { last in
-            (last.node == 0 || note.donors.contains(last.node))
-                && (!last.claim.isEmpty || last.time > note.time - Self.handOverMilliseconds)
-        }
+        // A drained node may go on with its timeline under a new id.
+        let lastNotes = notes.values.lazy.compactMap { $0.last { $0.node == 0 || note.donors.contains($0.node) } }
+        return !lastNotes.contains { !$0.claim.isEmpty || $0.time > note.time - Self.handOverMilliseconds }
     }
 }
