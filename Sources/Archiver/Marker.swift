@@ -136,9 +136,7 @@ final class Marker: ChangeMarker {
 
     private func begin(at mark: Mark, in history: ReplicationHistory, _ state: inout State) -> TimelineID {
         var origin = TimelineOrigin(offset: mark.offset, time: mark.time)
-        if let lineage = state.lineage, lineage.history == history.previousID.map(ReplicationHistory.number) {
-            origin.parent = lineage.timeline
-        }
+        if let lineage = state.lineage, history.descends(from: lineage.history) { origin.parent = lineage.timeline }
         (origin.predecessor, origin.predecessorEnd) = state.predecessor.take() ?? (origin.parent, 0)
         if origin.predecessor == origin.parent || origin.parent == 0 {
             origin.predecessorEnd = max(origin.predecessorEnd, origin.offset)

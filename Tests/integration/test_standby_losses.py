@@ -126,18 +126,22 @@ def test_unlogged_changes_of_a_promoted_replica_are_no_loss(start, archive):
     assert catch_up(standby)["status"] == "ok" and contents([standby]) == contents([heir])
 
 
-def test_the_standby_passes_a_primary_that_has_died_before_its_first_note(start, archive):
-    options = ("--repl-diskless-sync-delay", 0, "--enable-protected-configs", "yes")
+@pytest.mark.parametrize("is_followed", [False, True])
+def test_the_standby_passes_a_primary_that_has_died_before_its_first_note(start, archive, is_followed):
+    options = ("--repl-diskless-sync-delay", 0, "--enable-protected-configs", "yes", "--repl-ping-replica-period", 3600)
     source, heir = form(start, 1, *archive.options, *options, spares=1)
     assert source.call("SET", "a", 1) == heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
     heir.wait_for_link()
     standby = follow(start, archive)
     assert heir.call("CONFIG", "SET", "archive-url", "") == "OK"
     wait_for_value("0", lambda: status(heir)["archive_enabled"])
-    assert heir.call("ACL", "SETUSER", "default", "-psync", "-sync") == "OK"
+    if not is_followed:
+        assert heir.call("ACL", "SETUSER", "default", "-psync", "-sync") == "OK"
 
-    assert heir.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
+    assert heir.call("CLUSTER", "FAILOVER") == "OK"
     wait_for_value(b"slave", lambda: source.call("ROLE")[0], 30)
+    if is_followed:
+        source.wait_for_link()
     heir.kill()
     assert source.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
     wait_for_value(2, lambda: source.call("INCR", "a"), 30)

@@ -14,6 +14,15 @@ package struct ReplicationHistory: Equatable, Sendable {
     /// The ID that the primary has accepted for `previousEnd`; nil if this node has branched by itself. The primary may
     /// not know `previousID`, because this node makes up an ID at each start and promotion.
     var acceptedID: String?
+    /// The IDs before `previousID` that have ended at `previousEnd`, too, as in failovers without a write between them.
+    private(set) var earlierIDs: [String] = []
+
+    private static let earlierIDLimit = 16
+
+    /// Whether the history with this `number(of:)` has all that came before `previousEnd`.
+    package func descends(from number: UInt64) -> Bool {
+        previousID.map { (earlierIDs + [$0]).contains { Self.number(of: $0) == number } } == true
+    }
 
     /// The ID with which a node at `offset` asks a primary to continue. If nothing has changed since the branch, this
     /// is an older ID, because more nodes know it.
@@ -30,11 +39,22 @@ package struct ReplicationHistory: Equatable, Sendable {
 
     /// The history after a promotion at `offset`.
     func branched(at offset: Int64) -> ReplicationHistory {
-        ReplicationHistory(previousID: id, previousEnd: offset)
+        ReplicationHistory(previousID: id, previousEnd: offset, earlierIDs: ids(endedAt: offset))
     }
 
     /// The history after a primary with the ID `newID` has agreed to continue at `offset`.
     func continued(as newID: String, at offset: Int64) -> ReplicationHistory {
-        ReplicationHistory(id: newID, previousID: id, previousEnd: offset, acceptedID: resumeID(at: offset))
+        ReplicationHistory(
+            id: newID,
+            previousID: id,
+            previousEnd: offset,
+            acceptedID: resumeID(at: offset),
+            earlierIDs: ids(endedAt: offset)
+        )
+    }
+
+    private func ids(endedAt offset: Int64) -> [String] {
+        guard offset == previousEnd, let previousID else { return [] }
+        return earlierIDs.suffix(Self.earlierIDLimit - 1) + [previousID]
     }
 }
