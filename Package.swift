@@ -44,7 +44,23 @@ let fastInTests: [SwiftSetting] = [.unsafeFlags(["-O", "-assert-config", "Debug"
 /// Optimizes a target for size, because it runs seldom.
 let small: [SwiftSetting] = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 
-/// Returns the name of the module in a folder of Sources. Module names must be unique among all packages of a program,
+/// The folders of Sources, and the targets in each.
+let groups = [
+    "C": ["CCurl", "CHTTP", "CKernels", "CLua", "COpenSSL", "CPages", "CProcess", "CRE2", "CSystem", "CText", "CZstd"],
+    "Base": ["Configuration", "Expressions", "Kernels", "Link", "Protocol", "System"],
+    "Data": ["ColdValues", "Commands", "Keyspace", "Persistence", "Scripting"],
+    "Cluster": ["Cluster", "Coordination"],
+    "Features": ["Arrays", "Features", "JSON", "ScatterGather", "Search", "Sketches", "TimeSeries", "VectorSets"],
+    "Node": ["Engine", "Library", "Metrics", "NodeCommands", "Server", "Storage"],
+    "Gateway": ["Gateway", "Transactions"],
+    "Archive": ["Archive", "ArchiveRules", "Archiver", "Extraction", "Feed", "Standby"],
+    "Tools": ["Admin", "ClusterTool", "Console", "apus", "apus-reference"],
+    "Simulation": ["NodeSimulator", "Simulator", "apus-simulate"],
+]
+
+func path(of folder: String) -> String { "Sources/\(groups.first { $0.value.contains(folder) }!.key)/\(folder)" }
+
+/// Returns the name of the module in a target's folder. Module names must be unique among all packages of a program,
 /// so they have a prefix.
 func module(_ folder: String) -> String {
     folder.hasPrefix("C") && folder.dropFirst().first?.isUppercase == true
@@ -57,7 +73,7 @@ func cFloor(_ folder: String, on floors: String..., linking libraries: String...
     .target(
         name: module(folder),
         dependencies: modules(floors),
-        path: "Sources/\(folder)",
+        path: path(of: folder),
         linkerSettings: libraries.map { .linkedLibrary($0) }
     )
 }
@@ -66,7 +82,7 @@ func floor(_ folder: String, named name: String? = nil, on floors: [String], set
     .target(
         name: name ?? module(folder),
         dependencies: modules(floors),
-        path: "Sources/\(folder)",
+        path: path(of: folder),
         swiftSettings: rules + settings
     )
 }
@@ -98,14 +114,14 @@ let package = Package(
         cFloor("CProcess", on: "CSystem"),
         // The static library of LuaJIT is faster than the shared one.
         cFloor("CLua", linking: ":libluajit-5.1.a"),
-        .systemLibrary(name: module("COpenSSL"), path: "Sources/COpenSSL"),
+        .systemLibrary(name: module("COpenSSL"), path: path(of: "COpenSSL")),
         cFloor("CHTTP"),
         cFloor("CCurl"),
-        .systemLibrary(name: module("CZstd"), path: "Sources/CZstd"),
+        .systemLibrary(name: module("CZstd"), path: path(of: "CZstd")),
         cFloor("CRE2", linking: ":libre2.a"),
         cFloor("CText", linking: ":libstemmer.a", ":libutf8proc.a"),
         cFloor("CKernels", linking: ":libxxhash.a"),
-        .target(name: module("CPages"), path: "Sources/CPages", exclude: ["web", "tsconfig.json"]),
+        .target(name: module("CPages"), path: path(of: "CPages"), exclude: ["web", "tsconfig.json"]),
         floor("Protocol", on: ["CSystem", "CKernels"], settings: fastInTests),
         floor("Kernels", on: ["Protocol", "CKernels"]),
         floor("Keyspace", on: ["Protocol", "CSystem"], settings: fastInTests),
@@ -173,14 +189,14 @@ let package = Package(
                 "Feed",
             ])
                 + [argumentParser],
-            path: "Sources/ClusterTool",
+            path: path(of: "ClusterTool"),
             swiftSettings: rules + small
         ),
         .executableTarget(
             name: "ApusProgram",
             dependencies: modules(["CSystem", "CProcess", "Protocol", "Persistence", "Configuration", "Server"])
                 + modules(["Features", "System", "Storage", "NodeCommands", "ClusterTool", "Console", "Standby"]),
-            path: "Sources/apus",
+            path: path(of: "apus"),
             swiftSettings: rules,
             // With Swift's libraries in the executable, an empty server needs less memory, and no toolchain.
             linkerSettings: [.unsafeFlags(staticLinking + compactLinking, .when(configuration: .release))]
@@ -188,11 +204,13 @@ let package = Package(
         .executableTarget(
             name: "apus-simulate",
             dependencies: modules(["Simulator", "NodeSimulator", "Cluster", "Engine", "Protocol"]) + [argumentParser],
+            path: path(of: "apus-simulate"),
             swiftSettings: rules
         ),
         .executableTarget(
             name: "apus-reference",
             dependencies: modules(["Configuration", "Commands", "Metrics", "NodeCommands"]) + [argumentParser],
+            path: path(of: "apus-reference"),
             swiftSettings: rules
         ),
         tests(of: "Protocol", with: "Keyspace"),

@@ -23,8 +23,8 @@ libraries_of() {
 loaded_libraries() {
     local folder
     folder=/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)
-    sed -n "s|^#define LOADED_LIBRARY \"\(.*\)\"|$folder/\1|p" Sources/CHTTP/CHTTP.c Sources/CCurl/CCurl.c
-    sed -n "s|.* let loadedLibrary = \"\(.*\)\"|$folder/\1|p" Sources/Search/Shapes/Geometry.swift
+    sed -n "s|^#define LOADED_LIBRARY \"\(.*\)\"|$folder/\1|p" Sources/C/CHTTP/CHTTP.c Sources/C/CCurl/CCurl.c
+    sed -n "s|.* let loadedLibrary = \"\(.*\)\"|$folder/\1|p" Sources/Features/Search/Shapes/Geometry.swift
 }
 
 # Prints the paths of all shared libraries that the program and the given tools need.
@@ -58,7 +58,7 @@ add_licences() {
         [ -d ".build/checkouts/$package" ] || swift package resolve
         install -m 644 ".build/checkouts/$package/LICENSE.txt" "$folder/$package.txt"
     done
-    mapfile -t archives < <(grep -oP '":\Klib[^"]*\.a(?=")' Package.swift Sources/*/module.modulemap --no-filename | sort -u)
+    mapfile -t archives < <(grep -oP '":\Klib[^"]*\.a(?=")' Package.swift Sources/C/*/module.modulemap --no-filename | sort -u)
     for file in "${archives[@]/#//usr/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)/}" "$@"; do
         owner=$(owner_of "$file")
         {

@@ -19,7 +19,7 @@ COMMENT_OR_STRING = re.compile(r'//.*|"(?:\\.|[^"\\])*"')
 def problems(sources: Path) -> Iterator[str]:
     for path in sorted(sources.rglob("*")):
         name = path.relative_to(sources)
-        if path.suffix not in (".swift", ".c", ".cpp", ".h") or name.parts[0] in PROGRAM_FOLDERS:
+        if path.suffix not in (".swift", ".c", ".cpp", ".h") or name.parts[1] in PROGRAM_FOLDERS:
             continue
         for number, line in enumerate(path.read_text().splitlines(), start=1):
             if CALL.search(COMMENT_OR_STRING.sub("", line)):

@@ -1,4 +1,4 @@
-"""Checks that each folder of Sources/Server uses only the folders below it. The compiler checks this only for targets.
+"""Checks that each folder of Sources/Node/Server uses only the folders below it. The compiler checks this only for targets.
 
 The check compares names: a folder must not mention a type, or call a function, that is declared only above it.
 """
@@ -25,7 +25,7 @@ def declared(paths, kinds):
 
 
 def problems():
-    server = SOURCES / "Server"
+    server = SOURCES / "Node/Server"
     yield from (f"{path} has no place in FOLDERS" for path in server.iterdir() if path.name not in FOLDERS)
     files = [sorted((server / folder).rglob("*.swift")) for folder in FOLDERS]
     known = declared((path for path in SOURCES.rglob("*.swift") if server not in path.parents), ANY_KIND) | STANDARD

@@ -6,7 +6,7 @@ server=$root/.build/release/apus
 python=$cache/venv/bin/python
 
 # Prints the version of Apus, which stands only in this Swift file.
-product_version() { sed -n 's/.* let version = "\(.*\)"$/\1/p' "$root/Sources/System/Product.swift"; }
+product_version() { sed -n 's/.* let version = "\(.*\)"$/\1/p' "$root/Sources/Base/System/Product.swift"; }
 
 say() { printf '\n== %s\n' "$*"; }
 
@@ -57,9 +57,9 @@ build_release() {
 show_progress() {
     local line count=0 start=$SECONDS total
     # The library and the two simulators are no part of the program.
-    total=$(($(find "$root"/Sources/[[:upper:]]* -name '*.swift' -printf '%H\n' | sort -u | wc -l) - 3))
+    total=$(($(find "$root"/Sources/*/[[:upper:]]* -name '*.swift' -printf '%H\n' | sort -u | wc -l) - 3))
     while IFS= read -r line; do
-        if [[ $line =~ ^\[.*\]\ Compiling\ Apus([A-Za-z]+) && -d $root/Sources/${BASH_REMATCH[1]} ]]; then
+        if [[ $line =~ ^\[.*\]\ Compiling\ Apus([A-Za-z]+) ]] && compgen -G "$root/Sources/*/${BASH_REMATCH[1]}" >/dev/null; then
             count=$((count + 1))
             line="compiled ${BASH_REMATCH[1]}, module $count of at most $total"
         fi

@@ -208,7 +208,7 @@ class Floor:
 
     def __init__(self, folder, threads=1):
         sources = pathlib.Path(__file__).resolve().parents[2]
-        header = sources / "Sources/CSystem/include/CSystem.h"
+        header = sources / "Sources/C/CSystem/include/CSystem.h"
         (folder / "module.modulemap").write_text(f'module CSystem {{ header "{header}" export * }}')
         program, source = folder / "floor", sources / "Tests/bench/Floor.swift"
         subprocess.run(["swiftc", "-O", "-parse-as-library", "-I", folder, "-o", program, source], check=True)

@@ -4,7 +4,7 @@ import pathlib
 import re
 
 TESTS = pathlib.Path(__file__).resolve().parent.parent
-#: The polynomial of `Sources/Protocol/CRC64.swift` with its bits reversed.
+#: The polynomial of `Sources/Base/Protocol/CRC64.swift` with its bits reversed.
 POLYNOMIAL = 0x95AC9329AC4BC9B5
 
 

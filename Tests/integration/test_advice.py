@@ -85,7 +85,7 @@ def shop(lasting, tmp_path_factory):
 
 
 def test_each_kind_has_a_case_or_is_listed():
-    source = (Path(__file__).parents[2] / "Sources/Cluster/Views/FindingKind.swift").read_text()
+    source = (Path(__file__).parents[2] / "Sources/Cluster/Cluster/Views/FindingKind.swift").read_text()
     kinds = {raw or name for name, raw in re.findall(r'^    case (\w+)(?: = "(.+)")?$', source, re.MULTILINE)}
     assert kinds - COVERED == WITHOUT_CASE
 

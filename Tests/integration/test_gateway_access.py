@@ -146,7 +146,7 @@ class TestWholeCluster:
 
 
 def frame(kind, payload):
-    """A frame of the first circuit, as Sources/Gateway/Links/Frame.swift describes it."""
+    """A frame of the first circuit, as Sources/Gateway/Gateway/Links/Frame.swift describes it."""
     return bytes([kind]) + (1).to_bytes(4, "little") + len(payload).to_bytes(4, "little") + payload
 
 

@@ -128,7 +128,7 @@ def test_tls_has_the_certificates_and_rules_of_the_node(start, tmp_path):
 
 
 def test_every_file_of_the_console_is_served(node):
-    folder = ROOT / "Sources/CPages/web"
+    folder = ROOT / "Sources/C/CPages/web"
     served = {path: node.web.get(f"/{path.relative_to(folder)}").body for path in folder.rglob("*.*")}
     assert served and served == {path: path.read_bytes() for path in served}
     assert [status(node, path) for path in ("/../apus.conf", "/nothing.js", "/api/run")] == [404, 404, 405]

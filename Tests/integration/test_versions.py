@@ -16,7 +16,7 @@ from wire import Error, wait_for
 
 pytestmark = pytest.mark.apus_only
 
-VERSION = re.search(r'let version = "(.+)"', (ROOT / "Sources/System/Product.swift").read_text())[1]
+VERSION = re.search(r'let version = "(.+)"', (ROOT / "Sources/Base/System/Product.swift").read_text())[1]
 each_release = pytest.mark.parametrize(
     "release", sorted(stored.FIXTURES.glob("[0-9a-f]" * 8)), ids=lambda path: path.name
 )

@@ -58,8 +58,8 @@ lint() {
     "$python" scripts/check_exits.py
     "$python" scripts/lint_scripts.py
     # A Node.js that is not Debian's finds Debian's modules only by NODE_PATH.
-    NODE_PATH=/usr/share/nodejs eslint Sources/CPages/web
-    tsc --project Sources/CPages
+    NODE_PATH=/usr/share/nodejs eslint Sources/C/CPages/web
+    tsc --project Sources/C/CPages
     echo "no problems found"
 }
 

@@ -1,4 +1,4 @@
-// Serves the files of Sources/CPages/web, which are part of the executable.
+// Serves the files of Sources/C/CPages/web, which are part of the executable.
 
 internal import CApusPages
 

@@ -11,7 +11,7 @@
  * @property {string} [slots]
  * @property {string} [text]
  *
- * @typedef {object} Status A node of `ClusterStatus` in Sources/Admin.
+ * @typedef {object} Status A node of `ClusterStatus` in Sources/Tools/Admin.
  * @property {string} id
  * @property {string} address
  * @property {string} role
@@ -24,7 +24,7 @@
  * @property {number} clients
  * @property {number} [lagBytes]
  *
- * @typedef {object} Details An `Overview.Member` in Sources/Console.
+ * @typedef {object} Details An `Overview.Member` in Sources/Tools/Console.
  * @property {string} run
  * @property {string} hostname
  * @property {number} [consolePort]
