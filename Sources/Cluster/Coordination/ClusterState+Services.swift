@@ -65,8 +65,6 @@ extension ClusterState {
     /// Adopts the table of the file. Call this before the first `settle`.
     public mutating func restore(_ table: SharedTable) { withService(Sharing.self) { $0.restore(table, &$1.core) } }
 
-    public func checkSharing() throws(SharingRefusal) { try Sharing.checkSharing(self) }
-
     public mutating func share(_ values: [SharedKey: [UInt8]?], at now: Instant) throws(SharingRefusal) -> UInt64 {
         core.now = now
         return try withService(Sharing.self) { (sharing, state) throws(SharingRefusal) in

@@ -32,9 +32,6 @@ extension Keyspace {
         if entry.access != clock { entry.access = clock }
     }
 
-    /// Records an access to `key`, as TOUCH does. Returns whether the key exists.
-    public func touch(_ key: Key, in database: Int) -> Bool { lookUp(key, in: database) != nil }
-
     /// The access bits of a new entry.
     var firstAccess: UInt64 {
         guard case .frequency = accessRecord else { return clock }

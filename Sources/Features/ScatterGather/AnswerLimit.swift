@@ -6,8 +6,6 @@ internal import ApusProtocol
 package struct AnswerLimit: Sendable {
     package let byteCount: Int
 
-    package init(byteCount: Int) { self.byteCount = byteCount }
-
     /// The entry node needs an answer about three times: as it arrives, unpacked, and in the reply.
     package init(_ memory: QueryMemory?) { byteCount = max((memory?.room ?? .max) / 3, QueryMemory.Reservation.step) }
 

@@ -55,11 +55,6 @@ struct Election: Sendable {
         return voters.count >= quorum ? .win(epoch: epoch) : .wait
     }
 
-    /// Whether votes were requested, and are still counted.
-    func mayWin(at now: Instant, _ configuration: ClusterConfiguration) -> Bool {
-        epoch != nil && due.map { now - $0 <= configuration.electionTimeout } ?? false
-    }
-
     mutating func noteRequest(in epoch: UInt64, at now: Instant) { (self.epoch, requestedAt) = (epoch, now) }
 
     mutating func noteTerms(_ terms: ElectionTerms, replacing claim: SlotClaim) { basis = (terms, claim) }

@@ -259,11 +259,6 @@ struct SortedMembers {
 
     // MARK: Copying and freeing
 
-    func free(to memory: Memory) {
-        var budget = Int.max
-        _ = freeSlice(budget: &budget, memory: memory)
-    }
-
     /// Frees about `budget` blocks. After the first call, the set must not be used for anything else.
     ///
     /// - Returns: whether the whole set is freed.

@@ -176,11 +176,6 @@ struct StreamLog {
 
     // MARK: Copying and freeing
 
-    func free(to memory: Memory) {
-        var budget = Int.max
-        _ = freeSlice(budget: &budget, memory: memory)
-    }
-
     /// Frees about `budget` blocks of memory. After the first call, the stream must not be used for anything else.
     ///
     /// - Returns: whether the whole stream is freed.

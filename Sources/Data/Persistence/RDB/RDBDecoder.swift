@@ -33,13 +33,6 @@ public struct RDBDecoder {
 
     public mutating func readByte() throws(RDBError) -> UInt8 { try read(byteCount: 1)[0] }
 
-    public mutating func readType() throws(RDBError) -> RDBType {
-        let start = offset
-        let byte = try readByte()
-        guard let type = RDBType(number: byte, in: version) else { throw .unknownType(byte, offset: start) }
-        return type
-    }
-
     /// Returns the next bytes as they are, without copying them.
     @inline(__always)
     public mutating func read(byteCount: Int) throws(RDBError) -> Bytes {

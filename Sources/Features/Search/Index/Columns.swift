@@ -68,7 +68,6 @@ struct TextColumn {
     private var codes = DocumentValues<UInt32>()
     private var texts: StringIndex?
 
-    var isEmpty: Bool { codes.isEmpty }
     var usedBytes: Int { codes.usedBytes + (texts?.usedBytes ?? 0) }
     /// One more than the greatest code.
     var codeCount: Int { (texts?.count ?? 0) + 1 }
