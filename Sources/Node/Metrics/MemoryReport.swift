@@ -40,7 +40,7 @@ package final class MemoryReport: Sendable {
     ///
     /// - Parameter executor: an executor that has locked all partitions.
     package convenience init(_ executor: Executor) {
-        executor.publishFigures(of: executor.core.partitions.all)
+        executor.core.figures.renew(executor.core.partitions.all, on: executor)
         self.init(executor.worker.node, keyspaces: executor.core.figures.total.memory)
     }
 

@@ -221,7 +221,7 @@ enum SearchCommands {
                     OwnedArguments(copying: call.arguments),
                     user: call.userName
                 )
-                let request = try submission.parse(for: schema, call.executor.searchSettings, call.catalog.cursors)
+                let request = try submission.parse(for: schema, SearchSettings(of: call.executor), call.catalog.cursors)
                     .request
                 write(request.plan?.subqueries.flatMap { $0.query.explanation(schema) } ?? [], call.reply)
             }

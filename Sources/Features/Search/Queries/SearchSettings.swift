@@ -30,10 +30,11 @@ struct SearchSettings: Equatable {
     }
 }
 
-extension Executor {
-    var searchSettings: SearchSettings {
-        let directives = settings.search
-        return SearchSettings(
+extension SearchSettings {
+    /// Those that the configuration gives a worker.
+    init(of executor: Executor) {
+        let directives = executor.settings.search
+        self.init(
             dialect: directives.dialect,
             timeoutMilliseconds: directives.timeoutMilliseconds,
             expansionLimit: directives.expansionLimit,

@@ -62,7 +62,7 @@ struct LocalQuery: Sendable {
         }
         let (request, deadline) = try submission.parse(
             for: item.schema,
-            shardRequest?.settings ?? call.executor.searchSettings,
+            shardRequest?.settings ?? SearchSettings(of: call.executor),
             catalog.cursors
         )
         let mayLeave = mayLeave && !request.changesKeys

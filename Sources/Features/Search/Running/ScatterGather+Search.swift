@@ -15,7 +15,7 @@ extension ScatterGather {
             guard let schema = catalog.item(named: submission.indexName)?.schema else { throw submission.unknownIndex }
             var shardRequest = ShardRequest(
                 fingerprint: schema.fingerprint,
-                settings: scatterGather.executor.searchSettings
+                settings: SearchSettings(of: scatterGather.executor)
             )
             let (request, deadline) = try submission.parse(for: schema, shardRequest.settings, catalog.cursors)
             shardRequest.answerLimit = AnswerLimit(scatterGather.executor.queryMemory)

@@ -16,7 +16,7 @@ extension Executor {
     /// - Parameter includingClients: whether to serve clients even if no script is long.
     func serveOthers(sleeps: Bool, includingClients: Bool = false) {
         precondition(!isStalled, "a stalled worker must not wait")
-        publishFigures(of: call.hold.set)
+        core.figures.renew(call.hold.set, on: self)
         let stalled = exchange(&frame, with: RunFrame())
         let stalledCall = call.setAside()
 

@@ -116,6 +116,9 @@ public struct KeyspaceMemory: Sendable {
 
 /// The figures that were last published for each partition. Thread: any.
 public final class FigureBoard: Sendable {
+    /// How long a reader waits for all busy partitions together. It outlasts ordinary commands and maintenance.
+    private static let patienceMicroseconds: Int64 = 1000
+
     private let figures: Mutex<[PartitionFigures]>
 
     init(partitionCount: Int) { figures = Mutex(Array(repeating: PartitionFigures(), count: partitionCount)) }
@@ -124,36 +127,36 @@ public final class FigureBoard: Sendable {
         figures.withLock { figures in figures.dropFirst().reduce(into: figures[0]) { $0.add($1) } }
     }
 
-    fileprivate func publish(_ new: PartitionFigures, of partition: Int) { figures.withLock { $0[partition] = new } }
-}
-
-extension Executor {
-    /// How long a reader waits for all busy partitions together. It outlasts ordinary commands and maintenance.
-    private static let patienceMicroseconds: Int64 = 1000
-
     /// Publishes the present figures of the partitions in `set`. Returns those that were busy.
     ///
-    /// - Parameter withSizes: whether to publish the sizes of their values, too.
+    /// - Parameters:
+    ///   - withSizes: whether to publish the sizes of their values, too.
+    ///   - executor: that of the calling worker.
     @discardableResult
-    public func publishFigures(of set: PartitionSet, withSizes: Bool = false) -> PartitionSet {
-        let patience = adopted.slowScripts.isEmpty ? Self.patienceMicroseconds : 0
+    public func renew(_ set: PartitionSet, withSizes: Bool = false, on executor: Executor) -> PartitionSet {
+        let (core, call) = (executor.core, executor.call)
+        let patience = executor.adopted.slowScripts.isEmpty ? Self.patienceMicroseconds : 0
         let end = core.ticks.now() &+ core.ticks.ticks(microseconds: patience)
         var busy = PartitionSet.none
         set.forEach { partition in
-            if call.hold.set.contains(partition) { return publishFigures(of: partition, in: call.hold, withSizes) }
+            if call.hold.set.contains(partition) { return renew(partition, in: call.hold, withSizes, core) }
             // A single worker has no locks that would show that its script uses the keys.
             guard core.partitions.isShared,
-                let hold = core.partitions.take(.only(partition), at: unixNow, while: { core.ticks.now() < end })
+                let hold = core.partitions.take(
+                    .only(partition),
+                    at: executor.unixNow,
+                    while: { core.ticks.now() < end }
+                )
             else { return busy.insert(partition) }
-            publishFigures(of: partition, in: hold, withSizes)
+            renew(partition, in: hold, withSizes, core)
         }
         return busy
     }
 
-    private func publishFigures(of partition: Int, in hold: borrowing Hold, _ withSizes: Bool) {
+    private func renew(_ partition: Int, in hold: borrowing Hold, _ withSizes: Bool, _ core: Core) {
         let (keyspace, observers) = (hold.keyspace(ofSlot: partition), core.observers[partition])
-        let figures = PartitionFigures(keyspace, observers, partitionCount: core.partitions.count)
-        core.figures.publish(figures, of: partition)
+        let new = PartitionFigures(keyspace, observers, partitionCount: core.partitions.count)
+        figures.withLock { $0[partition] = new }
         if withSizes { core.keySizes.measure(keyspace, partition: partition, of: core.partitions.count) }
     }
 }

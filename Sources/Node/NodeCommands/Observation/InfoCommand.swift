@@ -97,11 +97,12 @@ extension Call {
         let needs = sections.reduce(into: MetricSection.Needs()) { $0.formUnion($1.needs) }
         let partitions = needs.contains(.partitions) ? node.core.partitions.all : .none
         let withSizes = needs.contains(.keySizes)
-        let busy = executor.publishFigures(of: partitions, withSizes: withSizes)
+        let busy = executor.core.figures.renew(partitions, withSizes: withSizes, on: executor)
         let reading = NodeReading(by: worker)
         guard needs.contains(.workers) || !busy.isEmpty else { return write(reading, reply) }
         askWorkers(isUrgent: true) { worker in
-            worker.executor.publishFigures(of: busy, withSizes: withSizes)  // This worker may have had their locks.
+            // This worker may have had their locks.
+            worker.core.figures.renew(busy, withSizes: withSizes, on: worker.executor)
             return WorkerReport(worker, needs, in: view)
         } _: { workers, reply in
             // Figures that were complete must not include the later commands of a transaction.

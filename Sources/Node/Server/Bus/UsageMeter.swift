@@ -36,6 +36,6 @@ struct UsageMeter {
 
 private func renewFigures(on executor: Executor) {
     for partition in 0..<executor.core.partitions.count {
-        executor.withPartitions(.only(partition)) { executor.publishFigures(of: .only(partition)) }
+        executor.withPartitions(.only(partition)) { executor.core.figures.renew(.only(partition), on: executor) }
     }
 }

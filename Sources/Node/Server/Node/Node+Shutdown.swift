@@ -133,7 +133,7 @@ extension Node {
     /// Lets a replica take over if that is wanted, saves the data, and ends the node. Without FORCE, the node
     /// goes on if saving fails, or with SAFE on a primary that has slots. All partitions must be locked.
     private func finish(_ plan: PlannedShutdown, _ executor: Executor) {
-        guard executor.seesExactOffset else {
+        guard storage.changeLog.hasExactEnd(for: executor) else {
             return wait(plan, until: executor.now, for: { _ in true }, executor) { $0.finish(plan, $1) }
         }
         executor.worker.sendAllWaitingReplies()

@@ -118,6 +118,12 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         state.withLock { Double($0.end - ($0.readers.values.min() ?? $0.end)) / Double($0.limit) }
     }
 
+    /// Whether the end of the log matches the data when a worker has locked all partitions. On a replica, the first
+    /// worker logs commands only after it has unlocked their partitions.
+    package func hasExactEnd(for executor: Executor) -> Bool {
+        executor.index == 0 || !executor.core.conditions.current.isReplica
+    }
+
     /// The database that the stream has selected.
     package var selectedDatabase: Int { state.withLock { $0.database } }
 
@@ -523,10 +529,4 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             freeOldBlocks(&state)
         }
     }
-}
-
-extension Executor {
-    /// Whether the end of the change log matches the data when this worker has locked all partitions. On a replica, the
-    /// first worker logs commands only after it has unlocked their partitions.
-    package var seesExactOffset: Bool { index == 0 || !core.conditions.current.isReplica }
 }

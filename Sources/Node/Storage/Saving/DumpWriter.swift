@@ -58,7 +58,7 @@ struct DumpHeader: Sendable {
         if storage.mayReplicateRedis.load(ordering: .relaxed) { facts.append((Self.redisHistory, "1")) }
         // After a restart, replicas can continue from here.
         let log = storage.changeLog
-        if let history = log.resumePosition.history, hasPosition, !isBase, call.executor.seesExactOffset {
+        if let history = log.resumePosition.history, hasPosition, !isBase, log.hasExactEnd(for: call.executor) {
             facts += [
                 ("repl-stream-db", "\(log.selectedDatabase)"), ("repl-id", history),
                 ("repl-offset", "\(log.endOffset)"),

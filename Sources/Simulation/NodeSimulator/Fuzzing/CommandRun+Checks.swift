@@ -53,7 +53,7 @@ extension CommandRun {
         for executor in node.executors { executor.removeEndedRegistrations() }
         var counts: PartitionFigures?
         withKeyspaces { keyspaces in
-            node.executors[0].publishFigures(of: node.core.partitions.all)
+            node.core.figures.renew(node.core.partitions.all, on: node.executors[0])
             counts = node.core.figures.total
             for keyspace in keyspaces {
                 _ = keyspace.flushAll(lazily: false)
