@@ -52,6 +52,7 @@ public final class Core: @unchecked Sendable {
     public let keyProfiler = KeyProfiler()
     public let keySizes = KeySizeBoard()
     public let channels: ChannelRegistry
+    package let messageGate = MessageGate()
     public let broadcasts = Broadcasts()
     public let trackingTotals = TrackingTotals()
     public let scripts = ScriptRegistry()

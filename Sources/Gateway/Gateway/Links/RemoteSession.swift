@@ -35,6 +35,8 @@ package final class RemoteSession: StreamEnd {
     private let inbox = ReplyBuffer(capacity: 256)
     /// Whether requests are dropped, because they must not overtake one that has got a `Redirect`.
     private var isDropping = false
+    /// The messages that leave ahead of the held reply. The entry node waits for that reply before it commits more.
+    private var commits: [CommittedMessages] = []
 
     init(_ number: UInt32, on link: IncomingLink, _ host: any GatewayHost) {
         self.number = number
@@ -62,6 +64,7 @@ package final class RemoteSession: StreamEnd {
     /// Like `send`. If it takes only a part, the host learns when the link has room again.
     package func send(_ bytes: Bytes) -> Int {
         guard let link else { return bytes.count }
+        if !commits.isEmpty { relayCommits() }
         let count = link.multiplexer.send(bytes, on: number, of: self)
         return count > 0 ? count : Self.wouldBlock()
     }
@@ -98,6 +101,7 @@ package final class RemoteSession: StreamEnd {
     func detach() -> Session? {
         invalidateTarget(.all)
         link = nil
+        for commit in exchange(&commits, with: []) { executor?.broker.publishWhenSafe(commit) }
         router.take()?.remote = nil
         return session.take()
     }
@@ -115,12 +119,30 @@ package final class RemoteSession: StreamEnd {
     /// Lets the entry node publish a message, before it gets the reply. All messages of a client then begin on one
     /// node, and so keep their order. Returns false if the entry node cannot.
     func relay(_ message: Bytes, to channel: Bytes) -> Bool {
-        guard let link, link.version != .first, channel.count + message.count < 1 << 31 else { return false }
+        guard let link, canRelay(byteCount: channel.count + message.count) else { return false }
         var writer = WireWriter()
         writer.string(channel)
         writer.string(message)
         link.multiplexer.send(.publish, on: number, writer.bytes)
         return true
+    }
+
+    /// Like `relay`, but the messages wait for the reply. The worker sends that only when their commit is safe.
+    func relayWithReply(_ commit: CommittedMessages) -> Bool {
+        let publications = commit.messages.map(\.publication)
+        guard publications.allSatisfy({ canRelay(byteCount: $0.channel.count + $0.message.count) }) else {
+            return false
+        }
+        commits.append(commit)
+        return true
+    }
+
+    private func canRelay(byteCount: Int) -> Bool { link?.version ?? .first != .first && byteCount < 1 << 31 }
+
+    private func relayCommits() {
+        for publication in exchange(&commits, with: []).flatMap(\.messages).map(\.publication) {
+            publication.channel.withBytes { channel in publication.message.withBytes { _ = relay($0, to: channel) } }
+        }
     }
 
     /// Returns whether the bytes were kept.

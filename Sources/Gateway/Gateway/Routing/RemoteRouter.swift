@@ -74,6 +74,7 @@ final class RemoteRouter: SessionRouter {
     }
 
     func relays(_ message: Bytes, to channel: Bytes) -> Bool { remote?.relay(message, to: channel) == true }
+    func relaysWithReply(_ commit: CommittedMessages) -> Bool { remote?.relayWithReply(commit) == true }
 
     func didRead(slot: Int, ageMicroseconds: UInt32) {
         remote?.send(.age, KeyAge(slot: slot, microseconds: ageMicroseconds).encoded)

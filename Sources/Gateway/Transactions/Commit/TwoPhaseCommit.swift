@@ -50,7 +50,7 @@ struct Commitment {
     var nodes: [NodeID] = []
     /// Why a participant has not confirmed at once.
     var problem: String?
-    /// The participants that are left to `Recovery`.
+    /// The participants that are left to `Recovery`, or that no longer know how their commit has ended.
     var unconfirmed: [NodeID] = []
 }
 
@@ -222,7 +222,7 @@ struct TwoPhaseCommit<Subject: Proposal> {
             participantReplies: committing.replies,
             nodes: [home] + (isDone ? committing.nodes : roles.participants),
             problem: committing.problem ?? (isDone ? nil : "a shard is paused"),
-            unconfirmed: isDone ? [] : roles.participants.filter { !committing.nodes.contains($0) }
+            unconfirmed: zip(roles.participants, committing.replies).filter { $1 == nil }.map(\.0)
         )
     }
 

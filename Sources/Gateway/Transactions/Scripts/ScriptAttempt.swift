@@ -152,9 +152,9 @@ final class ScriptAttempt: Attempt {
             }
             replies[index] = output.unsent.array
         }
-        // After a normal reply, the client's next messages would overtake those that still wait.
+        // A normal reply would hide that messages are lost, or let the client's next ones overtake those that still wait.
         if channel.shards.contains(where: { $0.hasMessages && commitment.unconfirmed.contains($0.node) }) {
-            return .repliesLost(reason: "its messages wait for their shard", database: database)
+            return .repliesLost(reason: "its messages are late or lost", database: database)
         }
         let writtenNodes = channel.shards.contains(where: \.hasChanges) ? commitment.nodes : []
         return .done(database: database, writtenNodes: writtenNodes, hasEmptiedIndexes: hasEmptiedIndexes)

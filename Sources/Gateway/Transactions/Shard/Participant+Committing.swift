@@ -34,11 +34,15 @@ extension Participant {
         guard table.release(request.id, at: shard.now) else { return try answerWithoutIntent(request, by: map) }
         shard.keysDidBecomeFree()
         guard prepared.heldUnder ?? map === map else { return .unknown }
-        if prepared.heldUnder == nil { log(.release(request.id)) }
-        if prepared.heldUnder == nil { shard.willCommit(completion.ownStatements) }
+        if prepared.heldUnder == nil {
+            log(.release(request.id))
+            shard.willCommit(completion.ownStatements)
+            shard.holdMessagesOfCommit()
+        }
         let start = shard.reply.mark
         completion.run(decidedAt: request.time, session, shard)
-        if prepared.intent.effects == nil, !request.isForClient, !shard.reply.hasOverflowed {
+        // A script has no replies, but its client must learn that its messages are not lost.
+        if prepared.intent.effects?.messages.isEmpty != true, !request.isForClient, !shard.reply.hasOverflowed {
             table.keep(replies: shard.reply.bytes(since: start).array, of: request.id, participant, at: shard.now)
             shard.reply.rewind(to: start)
         }

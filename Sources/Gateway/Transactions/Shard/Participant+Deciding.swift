@@ -42,6 +42,7 @@ extension Participant {
             return refusal
         }
         let time = shard.unixTime
+        if request.term != nil { shard.holdMessagesOfCommit() }
         try run(work, for: request, on: foreignKeys, isOutOfMemory: isOutOfMemory)
         let writeSets = foreignKeys?.writeSets ?? request.participants.map(CommitDecision.WriteSet.init)
         let decision = CommitDecision(

@@ -84,6 +84,7 @@ extension Participant {
         table.release(id, at: shard.now)
         shard.keysDidBecomeFree()
         let time = shard.unixTime
+        shard.holdMessagesOfCommit()
         shard.run(statements, for: session)
         let decision = CommitDecision(
             id,

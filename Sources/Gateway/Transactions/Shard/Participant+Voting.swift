@@ -34,6 +34,7 @@ extension Participant {
         table.release(step.id, at: shard.now)
         shard.keysDidBecomeFree()
         let time = step.time / 1000
+        if open.hasChanges || term != nil { shard.holdMessagesOfCommit() }
         shard.commit(open.effects, as: changes, at: time)
         let writeSets = participants.map(CommitDecision.WriteSet.init)
         let decision = CommitDecision(step.id, homeSlot: term?.homeSlot ?? 0, time: time, writeSets: writeSets)

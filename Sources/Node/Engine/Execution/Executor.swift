@@ -54,6 +54,10 @@ public protocol ExecutorHost: AnyObject {
     var isBusCongested: Bool { get }
     /// Whether replies leave although `appendfsync always` has not saved all changes, because the disk has failed.
     var hasUnsavedChanges: Bool { get }
+    /// The end of the recorded changes, if they still wait for `appendfsync always` or the write quorum.
+    var openCommitPoint: CommitPoint? { get }
+    /// The point may be that of another worker.
+    func safety(of point: CommitPoint) -> CommitSafety
     /// Whether the node has ended, so that a running script must be aborted.
     var hasEnded: Bool { get }
     /// Runs `body` on a new thread.
@@ -89,6 +93,8 @@ extension ExecutorHost {
     public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
     public var isBusCongested: Bool { false }
     public var hasUnsavedChanges: Bool { false }
+    public var openCommitPoint: CommitPoint? { nil }
+    public func safety(of point: CommitPoint) -> CommitSafety { .safe }
     public var hasEnded: Bool { false }
     public func giveUpImports() -> Bool { false }
     public func sendAtOnce(_ parts: [Bytes], to session: Session, beforeChange: Bool) -> Int { 0 }

@@ -38,6 +38,8 @@ struct RunFrame {
     var limits: WriteLimits?
     /// Set while published messages must wait, because their commands may be repeated.
     var heldMessages: [(publication: Publication, isSharded: Bool)]?
+    /// Set while a step commits a transaction across shards. Its messages and key events wait until that is safe.
+    var commitMessages: [HeldMessage]?
     /// Set while commands run on the keys of other shards.
     var overlay: (any KeyOverlay)?
     /// Set while the commands can be undone. The executor owns it.

@@ -8,6 +8,8 @@
 // A worker also posts messages to itself. So a subscriber gets the messages in the order in which they were published,
 // whatever workers the publishers belong to. Only messages that are published at the same time can reach two workers in
 // different orders.
+//
+// The messages of a commit across shards first wait in the node's `MessageGate`, and later messages wait behind them.
 
 public import ApusCluster
 internal import ApusCommands
@@ -47,14 +49,20 @@ public final class Broker {
             executor.frame.heldMessages?.append((publication, sharded))
             return core.channels.receiverCount(of: channel, sharded: sharded)
         }
+        if executor.frame.commitMessages != nil {
+            executor.frame.commitMessages?.append(HeldMessage(publication, sharded ? .sharded : .plain))
+            return core.channels.receiverCount(of: channel, sharded: sharded)
+        }
         // The messages of a shard channel all begin at the owner of its slot.
         if !sharded, executor.isRouted, executor.session?.router?.relays(message, to: channel) == true {
             return core.channels.receiverCount(of: channel, sharded: false)
         }
+        if core.messageGate.isClosed, queues(HeldMessage(publication, sharded ? .sharded : .plain)) {
+            return core.channels.receiverCount(of: channel, sharded: sharded)
+        }
         let count = deliver(message, to: channel, sharded: sharded)
         if core.isClusterEnabled {
-            executor.host.publishOnBus(publication, sharded: sharded)
-            if executor.host.isBusCongested { executor.workerObstacles.setCongested(true) }
+            publishOnBus(publication, sharded: sharded)
         } else {
             call.propagateMessage(sharded ? "SPUBLISH" : "PUBLISH", channel, message)
         }
@@ -75,8 +83,14 @@ public final class Broker {
     }
 
     func publish(keyEvent message: Bytes, to channel: Bytes) {
-        guard let tentative = executor.frame.tentative else { return _ = deliver(message, to: channel) }
-        tentative.hold(HeldMessage(Publication(channel: channel.array, message: message.array), .keyEvent))
+        var held: HeldMessage { HeldMessage(Publication(channel: channel.array, message: message.array), .keyEvent) }
+        if let tentative = executor.frame.tentative {
+            tentative.hold(held)
+        } else if executor.frame.commitMessages != nil {
+            executor.frame.commitMessages?.append(held)
+        } else if !core.messageGate.isClosed || !queues(held) {
+            deliver(message, to: channel)
+        }
     }
 
     /// Publishes a message whose transaction has committed.
@@ -84,14 +98,23 @@ public final class Broker {
         let (publication, isSharded) = (held.publication, held.kind == .sharded)
         guard held.kind == .keyEvent || !core.isClusterEnabled else { return publish(publication, sharded: isSharded) }
         publication.channel.withBytes { channel in
-            publication.message.withBytes { _ = deliver($0, to: channel, sharded: isSharded) }
+            publication.message.withBytes { message in
+                guard held.kind != .keyEvent else { return publish(keyEvent: message, to: channel) }
+                deliver(message, to: channel, sharded: isSharded)
+            }
         }
     }
 
     /// Publishes a message on this node only. Returns the number of receivers.
     @discardableResult
     func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool = false) -> Int {
-        let isCopy = executor.isReplaying && !executor.frame.isInChange
+        deliver(message, to: channel, sharded: sharded, isCopy: makesCopies)
+    }
+
+    /// Whether the running commands repeat those of the primary or of a file, where their messages have begun.
+    private var makesCopies: Bool { executor.isReplaying && !executor.frame.isInChange }
+
+    private func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool, isCopy: Bool) -> Int {
         let count = core.channels.publish(message, to: channel, sharded: sharded, isCopy: isCopy) {
             executor.post(.publish($0), to: $1)
         }
@@ -99,9 +122,15 @@ public final class Broker {
         return count
     }
 
+    private func publishOnBus(_ publication: Publication, sharded: Bool) {
+        executor.host.publishOnBus(publication, sharded: sharded)
+        if executor.host.isBusCongested { executor.workerObstacles.setCongested(true) }
+    }
+
     /// Whether a command must wait because it may cause messages, and too many are on their way to workers or nodes.
     func waitsForSubscribers(_ flags: CommandFlags) -> Bool {
         var senders: CommandFlags = executor.host.isBusCongested ? .mayReplicate : []
+        if core.messageGate.isCrowded { senders.formUnion([.write, .mayReplicate]) }
         if core.isCongested {
             senders.formUnion(
                 executor.adopted.monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly]
@@ -117,7 +146,56 @@ public final class Broker {
     }
 
     /// Whether publishers must wait, because too many messages are on their way.
-    package var isCongested: Bool { core.isCongested || executor.host.isBusCongested }
+    package var isCongested: Bool { core.isCongested || executor.host.isBusCongested || core.messageGate.isCrowded }
+
+    // MARK: Commits across shards
+
+    /// Passes on the messages of the commit that the session's step has just recorded. Its partitions must still be
+    /// locked, so that no later event of its keys comes first.
+    func concludeCommit(of session: Session) {
+        guard var messages = executor.frame.commitMessages.take(), !messages.isEmpty else { return }
+        guard let point = executor.host.openCommitPoint else { return messages.forEach(release) }
+        let plain = messages.filter { $0.kind == .plain }
+        if !plain.isEmpty, session.router?.relaysWithReply(CommittedMessages(messages: plain, point: point)) == true {
+            messages.removeAll { $0.kind == .plain }
+        }
+        if !messages.isEmpty { publishWhenSafe(CommittedMessages(messages: messages, point: point)) }
+    }
+
+    /// Lets messages begin on this node as soon as their commit is safe.
+    package func publishWhenSafe(_ commit: CommittedMessages) {
+        core.messageGate.append(commit)
+        if core.messageGate.isCrowded { executor.workerObstacles.setCongested(true) }
+    }
+
+    /// Whether `releaseSafeMessages` has work.
+    package var canReleaseMessages: Bool {
+        core.messageGate.isClosed && core.messageGate.firstPoint.map(executor.host.safety) ?? .open != .open
+    }
+
+    /// Publishes the messages whose commits have become safe, and drops those of lost commits. Each worker calls it in
+    /// each turn while the gate is closed.
+    package func releaseSafeMessages() {
+        core.messageGate.release(at: executor.now, safety: executor.host.safety) { held in
+            let (publication, isSharded) = (held.publication, held.kind == .sharded)
+            publication.channel.withBytes { channel in
+                publication.message.withBytes { _ = deliver($0, to: channel, sharded: isSharded, isCopy: false) }
+            }
+            if held.kind != .keyEvent { publishOnBus(publication, sharded: isSharded) }
+        }
+        executor.wakeOthers()
+    }
+
+    /// Returns whether a message stays behind those of an earlier commit.
+    @inline(never)
+    private func queues(_ message: HeldMessage) -> Bool {
+        guard !makesCopies else { return false }
+        let isTaken = core.messageGate.takes(message) {
+            executor.report("Messages are dropped, because too many wait for the commit of a transaction across shards")
+        }
+        if core.messageGate.isCrowded { executor.workerObstacles.setCongested(true) }
+        return isTaken
+    }
 
     /// Pushes a published message to its subscribers on this worker.
     ///

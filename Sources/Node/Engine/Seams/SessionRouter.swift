@@ -65,6 +65,9 @@ package protocol SessionRouter: AnyObject {
     func beginWait(_ request: WaitRequest) -> WaitSignal?
     /// Returns true if another node publishes the message of the running command, so that this one must not.
     func relays(_ message: Bytes, to channel: Bytes) -> Bool
+    /// Like `relays`, but the messages leave only with the session's reply, which waits until their commit is safe. If
+    /// the session ends before that, the router passes them to `Broker.publishWhenSafe`.
+    func relaysWithReply(_ commit: CommittedMessages) -> Bool
     /// The running command has read a key that has changed lately. It needs `Obstacles.reportsAges`.
     func didRead(slot: Int, ageMicroseconds: UInt32)
     /// Whether the commands are this node's share of one that an entry node has admitted.
@@ -90,6 +93,7 @@ extension SessionRouter {
     package func handle(unknown request: Arguments) -> RequestHandling { .unknown }
     package func beginWait(_ request: WaitRequest) -> WaitSignal? { nil }
     package func relays(_ message: Bytes, to channel: Bytes) -> Bool { false }
+    package func relaysWithReply(_ commit: CommittedMessages) -> Bool { false }
     package func scriptNeedsOtherShards() {}
     package func didRead(slot: Int, ageMicroseconds: UInt32) {}
     package func subscriptionDidChange(_ topic: Topic, isOn: Bool) {}

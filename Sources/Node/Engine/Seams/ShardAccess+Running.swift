@@ -16,12 +16,14 @@ extension ShardAccess {
         if executor.frame.isInBatch { executor.standby.endBatch() }
         executor.call.restore(TransactionCommands.exec, request)
         if let postponement {
+            assert(executor.frame.commitMessages == nil, "a step that has begun to commit does not wait")
             reply.rewind(to: mark)
             // A look-up may have removed an expired key that clients wait for.
             if executor.call.mustHandleWaits { executor.serveReady() }
             return .postponed(postponement)
         }
         executor.recordEffects()
+        if executor.frame.commitMessages != nil { executor.broker.concludeCommit(of: session) }
         session.lastCommand = TransactionCommands.exec
         if executor.attend(session, since: mark, ticks: 0) { return .suspended }
         return session.obstacles.contains(.killed) ? .closes : nil
@@ -40,6 +42,12 @@ extension ShardAccess {
         executor.end()
         executor.origin = .client
         reply.clear()
+    }
+
+    /// Holds the messages and key events of the rest of `perform` until its changes are safe.
+    package func holdMessagesOfCommit() {
+        assert(executor.frame.commitMessages == nil)
+        executor.frame.commitMessages = []
     }
 
     /// Makes the reply wait for the write quorum.

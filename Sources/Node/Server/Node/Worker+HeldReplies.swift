@@ -1,10 +1,10 @@
 // Holds replies back until the disk (`appendfsync always`) or enough replicas (`replica-write-quorum`) have all changes
-// that the replies may depend on.
+// that the replies may depend on. The messages of a commit across shards wait for the same (`MessageQueue`).
 
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
-internal import ApusEngine
+package import ApusEngine
 internal import ApusGateway
 internal import ApusProtocol
 internal import ApusStorage
@@ -77,6 +77,29 @@ extension Worker {
             client.held = nil
             continueServing(client)
         }
+    }
+
+    package var openCommitPoint: CommitPoint? {
+        let (log, file) = (node.storage.changeLog, node.storage.appendOnlyFile)
+        guard file.holdsReplies || node.replication.writeQuorum.isMissing(log) else { return nil }
+        let deadline = executor.now + Int64(configuration.replicaWriteQuorumMilliseconds)
+        return CommitPoint(logOffset: log.lastChangeOffset, fileOffset: file.endOffset, deadline: deadline)
+    }
+
+    /// Unlike a reply, a message goes on waiting for a disk that has failed, and for replicas that are late.
+    package func safety(of point: CommitPoint) -> CommitSafety {
+        let (file, quorum) = (node.storage.appendOnlyFile, node.replication.writeQuorum)
+        let isSaved = !file.holdsReplies || file.syncedOffset >= point.fileOffset
+        // Without its lease, this node may have a successor that lacks the commit.
+        let isConfirmed = quorum.hasConfirmed(point.logOffset) && !(quorum.isOn && executor.hasLeaseEnded)
+        // The role is read last, because the offsets of a replica prove nothing.
+        let conditions = core.conditions.current
+        guard !conditions.isReplica, conditions.slotMap?.isPrimary == true else { return .lost }
+        return isSaved && isConfirmed ? .safe : .open
+    }
+
+    var canReleaseMessages: Bool {
+        @inline(__always) get { core.messageGate.isClosed && executor.broker.canReleaseMessages }
     }
 
     /// Disconnects the clients that have waited too long for replicas, or whose changes may be lost because another node

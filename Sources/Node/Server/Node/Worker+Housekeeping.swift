@@ -261,7 +261,8 @@ extension Worker {
     private var queuedByteCount: Int {
         let disk = core.snapshotByteCount + node.storage.appendOnlyFile.unwrittenByteCount
         let gateway = node.workers.reduce(0) { $0 + $1.gatewayByteCount.load(ordering: .relaxed) }
-        return core.inboxes.reduce(busByteCount + disk + gateway + core.transactions.tentativeByteCount) {
+        let uncommitted = core.transactions.tentativeByteCount + core.messageGate.byteCount
+        return core.inboxes.reduce(busByteCount + disk + gateway + uncommitted) {
             $0 + $1.byteCount
         }
     }

@@ -96,6 +96,7 @@ package final class Worker: @unchecked Sendable {
     @inline(__always)
     func continueWithClients() {
         if !pushBatch.isEmpty { sendPushes() }
+        if core.messageGate.isClosed { executor.broker.releaseSafeMessages() }
         if canReleaseReplies { releaseReplies() }
         if !replicaFeeds.isEmpty { feedReplicas() }
         continueReady()
@@ -134,7 +135,7 @@ package final class Worker: @unchecked Sendable {
         pulse.mark(Clock.coarseMonotonicMilliseconds())
         let isCopying = executor.isInSnapshot && continueSnapshot()
         guard !agenda.hasReadyClients, !agenda.hasMessages, !isCopying, !doIdleWork(), inbox.prepareToSleep(),
-            !canReleaseReplies, !canFeedReplicas, gateway?.hasWork != true,
+            !canReleaseReplies, !canReleaseMessages, !canFeedReplicas, gateway?.hasWork != true,
             !haveConditionsChanged  // A change wakes only workers that already sleep.
         else { return 0 }
         // No message reports the end of another worker's slow command, so the worker tries again after a millisecond.

@@ -56,6 +56,21 @@ public final class TestNode {
 
         var whileStalled: () -> Void = {}
 
+        var watchDurability: (() -> () -> Bool?)?
+        /// The offset of a commit is the index of its test.
+        private var durabilities: [() -> Bool?] = []
+
+        var openCommitPoint: CommitPoint? {
+            guard let durability = watchDurability?(), durability() != true else { return nil }
+            durabilities.append(durability)
+            let deadline = steadyMilliseconds + Int64(Configuration().replicaWriteQuorumMilliseconds)
+            return CommitPoint(logOffset: Int64(durabilities.count - 1), fileOffset: 0, deadline: deadline)
+        }
+
+        func safety(of point: CommitPoint) -> CommitSafety {
+            durabilities[Int(point.logOffset)]().map { $0 ? .safe : .lost } ?? .open
+        }
+
         func willFlush(_ database: Int) {}
         func willFlushAll() {}
         func didFlushAll() {}
@@ -196,6 +211,12 @@ public final class TestNode {
 
     /// Sets a function that is called repeatedly while a slow script blocks a worker.
     public func whileStalled(_ body: @escaping () -> Void) { for host in hosts { host.whileStalled = body } }
+
+    /// Makes the commits of a node with one worker wait, as `SimulatedNetwork.durability` describes.
+    func watchDurability(by watch: @escaping () -> () -> Bool?) {
+        precondition(hosts.count == 1)
+        hosts[0].watchDurability = watch
+    }
 
     // MARK: Clients
 

@@ -16,6 +16,10 @@ final class GatewayCluster: SimulatedNetwork {
     private(set) var workers: [SimulatedWorker] = []
     /// The nodes that neither run nor exchange bytes.
     var stopped: Set<Int> = []
+    /// The nodes whose new changes are not safe, until they leave this set.
+    var unconfirmed: Set<Int> = []
+    /// Those of them whose changes are lost.
+    var replaced: Set<Int> = []
     private var links: [SimulatedLink] = []
 
     init() {
@@ -102,7 +106,10 @@ final class GatewayCluster: SimulatedNetwork {
         return links.last
     }
 
-    func durability(of worker: SimulatedWorker) -> () -> Bool? { { true } }
+    func durability(of worker: SimulatedWorker) -> () -> Bool? {
+        guard let number = unconfirmed.first(where: { workers[$0] === worker }) else { return { true } }
+        return { [unowned self] in replaced.contains(number) ? false : unconfirmed.contains(number) ? nil : true }
+    }
 
     /// Closes all links, and drops the bytes that are on their way.
     func breakLinks() {

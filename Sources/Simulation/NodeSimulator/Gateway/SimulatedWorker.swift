@@ -63,6 +63,7 @@ final class SimulatedWorker {
         self.node = node
         self.network = network
         self.seed = seed
+        node.watchDurability { [weak self] in self.map { $0.network.durability(of: $0) } ?? { false } }
     }
 
     var executor: Executor { node.executors[0] }
@@ -81,6 +82,7 @@ final class SimulatedWorker {
 
     /// Does one turn of the event loop.
     func turn() {
+        if node.core.messageGate.isClosed { executor.broker.releaseSafeMessages() }
         node.deliver()
         if case let version = node.core.conditions.version, exchange(&conditionsVersion, with: version) != version {
             executor.learnConditions()
