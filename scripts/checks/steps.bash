@@ -152,7 +152,12 @@ two_processors() { PYTHONPATH=Tests/integration run_pytest 1800 Tests/arm64 -n 2
 kubernetes() { PYTHONPATH=Tests/integration run_pytest 1800 Tests/kubernetes "$@"; }
 
 build_with_sanitizer() {
-    swift_build --sanitize=thread -Xswiftc -O -Xswiftc -gline-tables-only --scratch-path .build/races --product apus
+    local object=$root/.build/races/races.o wraps
+    mkdir -p .build/races
+    clang -O2 -fPIC -Wall -Werror -c Tests/fuzz/races.c -o "$object"
+    mapfile -t wraps < <(nm -j "$object" | sed -n 's/^__wrap_/-Xlinker\n--wrap=/p')
+    swift_build --sanitize=thread -Xswiftc -O -Xswiftc -gline-tables-only -Xlinker "$object" "${wraps[@]}" \
+        --scratch-path .build/races --product apus
 }
 
 # with_sanitizer NAME STEP ... runs a step on servers under ThreadSanitizer, and also fails if they report a race.
