@@ -63,6 +63,8 @@ __attribute__((constructor)) static void begin(void) {
 }
 
 static int watches(const char *path) {
+    char folder[PATH_MAX];
+    if (control && *path != '/' && getcwd(folder, sizeof folder)) path = folder;
     return control && strncmp(path, watched, strlen(watched)) == 0;
 }
 

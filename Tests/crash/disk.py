@@ -5,12 +5,12 @@ import pathlib
 import shutil
 import struct
 import subprocess
-import tempfile
 
 SOURCE = pathlib.Path(__file__).with_name("disk.c")
 #: The layout of `struct Control`: calls, first, last, error, writesAreShort.
 CONTROL = struct.Struct("5i")
 ALL = 2**31 - 1
+LOG = "output.log"
 
 
 def library(folder):
@@ -25,11 +25,11 @@ def library(folder):
 class Disk:
     """The disk of one server. Its state is in a folder beside the server's folder."""
 
-    def __init__(self, folder, short_writes=False):
+    def __init__(self, folder, short_writes=False, library_folder=None):
         self.folder = pathlib.Path(folder)
         self.state = self.folder.with_name(self.folder.name + "-disk")
         self.writes_are_short = short_writes
-        self.library = library(self.folder.parent)
+        self.library = library(library_folder or self.folder.parent)
         self.state.mkdir()
         (self.state / "control").write_bytes(bytes(CONTROL.size))
         self.repair()
@@ -78,31 +78,31 @@ class Disk:
         zeros in their place.
         """
         folders, sizes, lost = self._notes()
-        contents = {path.lstat().st_ino: path for path in self.folder.rglob("*")}
-        contents |= {path.stat().st_ino: path for path in (self.state / "held").iterdir()}
-        copy = pathlib.Path(tempfile.mkdtemp(dir=self.folder.parent))
+        held = self.state / "held"
+        for path in self.folder.rglob("*"):
+            if path.is_file() and not (link := held / str(path.stat().st_ino)).exists():
+                link.hardlink_to(path)
 
-        def restore(inode, target):
-            source = contents[inode]
-            present = {path.name: path.stat().st_ino for path in source.iterdir()}
+        # Folders and files keep their inodes, by which a server tells its own folder from a copy.
+        def restore(inode, folder):
+            # The log of the server is not on this disk.
+            present = {path.name: path.stat().st_ino for path in folder.iterdir() if path.name != LOG}
             entries = present if random and random.random() < 0.3 else folders.get(inode, {})
-            for name, child in entries.items():
-                if child in folders or contents[child].is_dir():
-                    (target / name).mkdir()
-                    restore(child, target / name)
-                else:
-                    data = contents[child].read_bytes()
-                    (target / name).write_bytes(self._after_loss(data, sizes.get(child, 0), random if child not in lost else None))
+            for path in (folder / name for name in present if entries.get(name) != present[name]):
+                shutil.rmtree(path) if path.is_dir() else path.unlink()
+            for name in sorted(entries.keys() - {LOG}):
+                child, path = entries[name], folder / name
+                if not (held / str(child)).exists():
+                    path.mkdir(exist_ok=True)
+                    restore(child, path)
+                    continue
+                if not path.exists():
+                    path.hardlink_to(held / str(child))
+                data = path.read_bytes()
+                if data != (left := self._after_loss(data, sizes.get(child, 0), random if child not in lost else None)):
+                    path.write_bytes(left)
 
-        root = self.folder.stat().st_ino
-        contents[root] = self.folder
-        restore(root, copy)
-        # The log of the server is not on this disk.
-        output = self.folder / "output.log"
-        if output.exists():
-            shutil.copy(output, copy)
-        shutil.rmtree(self.folder)
-        copy.rename(self.folder)
+        restore(self.folder.stat().st_ino, self.folder)
         self.begin()
 
     @staticmethod
