@@ -1,6 +1,6 @@
-"""Lets the tests of the checker import wire.py from the integration tests."""
+"""Lets the tests of the checker import the modules that the swarm shares with other tests."""
 
 import sys
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "integration"))
+sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("integration", "fuzz", "crash")]

@@ -3,81 +3,90 @@
 import contextlib
 import itertools
 import shutil
-import signal
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from functools import partial
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import TypeVar
 
-from cluster import SLOT_COUNT, Layout, Servers, require_no_migration, require_synchronized
-from servers import Server, Unsettled
-from settings import Settings
-from workload import read_keys, slot_of
+from layout import Layout, layout_seen_by, plan_of, require_no_migration, require_synchronized
+from servers import Server, Setup, Unsettled
+from settings import PATIENCE_SECONDS, Shape
+from worlds.world import LOG
 
-LOG = "output.log"
+POLL_SECONDS = 0.25
 
-
-@dataclass(frozen=True)
-class Shard:
-    primary: Server
-    replicas: tuple[Server, ...]
-
-    @property
-    def members(self) -> tuple[Server, ...]:
-        return (self.primary, *self.replicas)
+Result = TypeVar("Result")
 
 
-@dataclass(frozen=True)
-class FleetLayout(Layout):
-    shards: tuple[Shard, ...]
-    spares: tuple[Server, ...]
+def retry(attempt: Callable[[], Result], seconds: float = PATIENCE_SECONDS) -> Result:
+    """Repeats `attempt` while it raises Unsettled."""
+    deadline = time.monotonic() + seconds
+    while True:
+        try:
+            return attempt()
+        except Unsettled as reason:
+            if time.monotonic() > deadline:
+                raise Unsettled(f"after {seconds:g} s, {reason}") from reason
+        time.sleep(POLL_SECONDS)
 
-    def __str__(self) -> str:
-        shards = [list(shard.members) for shard in self.shards]
-        return f"the shards {shards} with {len(self.ranges)} ranges of slots, and the spare nodes {list(self.spares)}"
 
-
-class Fleet(Servers):
-    def __init__(
-        self, folder: Path, settings: Settings, make_server: Callable[[int, int, Path, Settings], Server] = Server
-    ) -> None:
-        # There are addresses for one more shard, and for one more node.
-        numbers = range(1, settings.node_count + settings.replicas + 3)
-        self.nodes = [make_server(settings.group, number, folder, settings) for number in numbers]
-        self.clones = {
-            node: Server(settings.group + 1, number, folder, settings) for number, node in enumerate(self.nodes, 1)
-        }
-        super().__init__([*self.nodes, *self.clones.values()], settings)
-        self._settings = settings
+class Fleet:
+    def __init__(self, setup: Setup, shape: Shape) -> None:
+        self.shape = shape
+        self.nodes = [Server(setup, shape.group, number) for number in shape.numbers]
+        self._setup = setup
+        self._clones: dict[Server, Server] = {}
         self._unused = list(self.nodes)
         self._draining: set[Server] = set()
-        self._copies: dict[Server, list[Path]] = {node: [] for node in self.nodes}
-        self._copy_folders = (folder / "copies" / str(number) for number in itertools.count())
+        self._copy_folders = (setup.folder / "copies" / str(number) for number in itertools.count())
 
     @property
     def running(self) -> list[Server]:
         return [node for node in self.nodes if node.is_running]
 
-    def form(self) -> FleetLayout:
-        for _ in range(self._settings.node_count):
+    def form(self) -> Layout:
+        for _ in range(self.shape.node_count):
             self._unused.pop(0).start()
         return self.wait_until(self.healthy_layout)
+
+    def shut_down(self) -> None:
+        for node in (*self.nodes, *self._clones.values()):
+            if process := node.release_process():
+                process.kill()
+
+    def save_views(self) -> None:
+        """Writes each node's view of the cluster into its folder."""
+        for node in self.running:
+            with contextlib.suppress(Unsettled):
+                replies = node.pipeline([("CLUSTER", "NODES"), ("CLUSTER", "INFO"), ("INFO", "everything")])
+                (node.folder / "view.txt").write_bytes(b"\n".join(replies))
+
+    def wait_until(self, attempt: Callable[[], Result]) -> Result:
+        """Like `retry`, but raises Exited as soon as a node has ended by itself."""
+
+        def checked_attempt() -> Result:
+            self.check_processes()
+            return attempt()
+
+        return retry(checked_attempt)
+
+    def check_processes(self) -> None:
+        for node in self.nodes:
+            node.check_process()
 
     # Nodes and their folders
 
     def start_empty(self) -> Server:
         """Starts an empty node at an unused address, and does not wait until it listens."""
         node = self._unused.pop(0)
-        self.replace_folder(node, None)
         node.start()
         return node
 
-    def add(self) -> Server:
-        """Starts an empty node, and keeps a copy of its folder from the time before it has a role."""
-        node = self.start_empty()
-        self.wait_until(partial(node.call, "CLUSTER", "MYID"))
-        self.copy_folder(node)
-        return node
+    def clone_of(self, node: Server) -> Server:
+        """Returns a server at another address, which is no member."""
+        if node not in self._clones:
+            self._clones[node] = Server(self._setup, self.shape.group + 1, self.nodes.index(node) + 1)
+        return self._clones[node]
 
     def drain(self, nodes: Sequence[Server]) -> None:
         for node in nodes:
@@ -87,40 +96,42 @@ class Fleet(Servers):
     def copy_folder(self, node: Server) -> Path:
         """Copies the folder of a running node at one moment, as the snapshot of a volume does."""
         copy = next(self._copy_folders)
-        node.send_signal(signal.SIGSTOP)
-        node.wait_for_stop()
+        node.stop()
         shutil.copytree(node.folder, copy, ignore=shutil.ignore_patterns(LOG))
-        node.send_signal(signal.SIGCONT)
-        self._copies[node].append(copy)
+        node.resume()
         return copy
 
-    def copies_of(self, node: Server) -> Sequence[Path]:
-        """Returns the copies that have the node's present id, the oldest first."""
-        return self._copies[node]
-
-    def replace_folder(self, server: Server, copy: Path | None) -> None:
+    def replace_folder(self, node: Server, copy: Path | None) -> None:
         """Kills the server, and gives it the files of `copy`, or none. Its log stays."""
-        server.kill()
-        server.wait_for_end()
-        for path in server.folder.iterdir():
-            if path.is_dir():
-                shutil.rmtree(path)
-            elif path.name != LOG:
-                path.unlink()
-        self._draining.discard(server)
+        node.kill()
+        remove([path for path in node.folder.iterdir() if path.name != LOG])
+        self._draining.discard(node)
         if copy:
-            shutil.copytree(copy, server.folder, dirs_exist_ok=True)
-        elif server in self._copies:
-            self._copies[server] = []
+            shutil.copytree(copy, node.folder, dirs_exist_ok=True)
 
-    def configure_all(self, name: str, value: object) -> None:
-        for node in self.running:
-            with contextlib.suppress(Unsettled):
-                node.call("CONFIG", "SET", name, value)
+    def forget_all(self) -> None:
+        """Frees all addresses for a new cluster."""
+        for node in self.nodes:
+            self.replace_folder(node, None)
+        self._unused = list(self.nodes)
+
+    @contextlib.contextmanager
+    def configured(self, settings: Mapping[str, object]) -> Iterator[None]:
+        """Changes settings on each node that answers, and changes them back. A restart also changes them back."""
+
+        def configure(words: Sequence[object]) -> None:
+            for node in self.running:
+                with contextlib.suppress(Unsettled):
+                    node.call("CONFIG", "SET", *words)
+
+        former = retry(lambda: self.running[0].call("CONFIG", "GET", *settings))
+        configure([word for pair in settings.items() for word in pair])
+        yield
+        configure(former)
 
     # Health
 
-    def healthy_layout(self) -> FleetLayout:
+    def healthy_layout(self) -> Layout:
         """Returns the layout if all nodes agree on it, each shard is complete, and the autopilot has no work left.
 
         Nodes that have left the cluster are ended.
@@ -129,75 +140,46 @@ class Fleet(Servers):
         members = {node.call("CLUSTER", "MYID").decode(): node for node in self.running}
         for identifier, node in members.items():
             node.identifier = identifier
-        first, *others = self.running
+        if not members:
+            raise Unsettled("no node runs")
+        first, *others = members.values()
         layout = layout_seen_by(first, members)
         for node in others:
             if (other := layout_seen_by(node, members)) != layout:
                 raise Unsettled(f"{first} sees {layout}, but {node} sees {other}")
-        replica_count = self._settings.replicas
-        if len(layout.shards) < self._settings.shard_count or len(layout.spares) > replica_count:
+        replica_count = self.shape.replica_count
+        if len(layout.shards) < self.shape.shard_count or len(layout.spares) > replica_count:
             raise Unsettled(f"the nodes see {layout}")
         for shard in layout.shards:
             if len(shard.replicas) < replica_count:
                 raise Unsettled(f"{shard} lacks replicas; the plan is {plan_of(first)}")
             require_synchronized(shard.primary, shard.replicas)
             require_no_migration(shard.primary)
-        for node in self.running:
+        for node in members.values():
             # The clients use few slots, and the autopilot watches an uneven load for five minutes before it acts.
             if (plan := plan_of(node))["state"] != "idle" and not plan["reason"].endswith("if that lasts."):
                 raise Unsettled(f"the plan of {node} is {plan}")
         return layout
-
-    def read_lists(self, keys: Sequence[str]) -> tuple[FleetLayout, dict[str, list[bytes]]]:
-        """Returns the layout and the lists. Raises Unsettled if a replica differs from its primary."""
-        layout = self.healthy_layout()
-        lists: dict[str, list[bytes]] = {}
-        for shard in layout.shards:
-            wanted = [key for key in keys if layout.owner(slot_of(key)) is shard.primary]
-            original, *copies = (read_keys(member, wanted) for member in shard.members)
-            if any(copy != original for copy in copies):
-                raise Unsettled(f"the lists differ within {shard}")
-            lists |= original
-        if self.healthy_layout() != layout:
-            raise Unsettled("the layout keeps changing")
-        return layout, lists
 
     def _end_drained_nodes(self) -> None:
         for node in self.running:
             if "has left" not in plan_of(node)["reason"]:
                 continue
             # The node itself tells the others to forget it.
-            if any(f" {node.host}:".encode() in each.call("CLUSTER", "NODES") for each in set(self.running) - {node}):
+            if any(
+                f" {node.host}:".encode() in each.call("CLUSTER", "NODES") for each in self.running if each is not node
+            ):
                 continue
-            self.replace_folder(node, None)
-            self._unused.append(node)
+            if node.is_running:  # A fault may have hit it meanwhile.
+                self.replace_folder(node, None)
+                self._unused.append(node)
         if self._draining:
             raise Unsettled(f"{self._draining} have not left; the plan is {plan_of(self.running[0])}")
 
 
-def plan_of(node: Server) -> dict[str, str]:
-    words = [word.decode() for word in node.call("CLUSTER", "PLAN")]
-    return dict(zip(words[::2], words[1::2], strict=True))
-
-
-def layout_seen_by(node: Server, members: dict[str, Server]) -> FleetLayout:
-    """Returns the layout if the node knows exactly the `members`, at their addresses, and all of them answer."""
-    state, table = node.pipeline([("CLUSTER", "INFO"), ("CLUSTER", "NODES")])
-    if b"cluster_state:ok" not in state or b"cluster_slots_ok:%d" % SLOT_COUNT not in state:
-        raise Unsettled(f"{node} says that slots are down")
-    rows = {line.split()[0]: line.split() for line in table.decode().splitlines()}
-    if rows.keys() != members.keys():
-        raise Unsettled(f"{node} does not know exactly the running nodes; its plan is {plan_of(node)}")
-    shards, spares, ranges = [], [], []
-    for identifier, member in members.items():
-        _, address, flags, followed, _, _, _, link, *slots = row = rows[identifier]
-        is_misplaced = followed != "-" and not rows.get(followed, [])[8:]
-        if "fail" in flags or link != "connected" or not address.startswith(f"{member.host}:") or is_misplaced:
-            raise Unsettled(f"{node} sees {member} as {' '.join(row[1:])}")
-        if slots:
-            shards.append(Shard(member, tuple(each for name, each in members.items() if rows[name][3] == identifier)))
-            spans = [word.split("-") for word in slots if not word.startswith("[")]
-            ranges += [(int(span[0]), int(span[-1]), member) for span in spans]
-        elif followed == "-":
-            spares.append(member)
-    return FleetLayout(tuple(shard.primary for shard in shards), tuple(ranges), tuple(shards), tuple(spares))
+def remove(paths: Sequence[Path]) -> None:
+    for path in paths:
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()

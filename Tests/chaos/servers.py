@@ -1,21 +1,15 @@
-"""Starts, stops and kills one server, which has its own loopback address and folder."""
+"""Starts, stops and kills one node, which has its own loopback address and folder."""
 
-import os
-import resource
-import shlex
-import signal
-import subprocess
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
+import contextlib
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
-from settings import GATEWAY_PORT, PORT, Settings, host_of
+from settings import GATEWAY_PORT, PORT, host_of
 from wire import Closed, Error, Wire
+from worlds.world import LOG, Process, World
 
-BUS_PORT = PORT + 10000
-ROOT = Path(__file__).resolve().parents[2]
-COMMAND = shlex.split(os.environ.get("APUS_SERVER", "")) or [str(ROOT / ".build/release/apus"), "server"]
+REPLY_SECONDS = 20
 
 
 class Unsettled(Exception):
@@ -30,88 +24,128 @@ class Exited(Exception):
     """A server has ended, and the test did not kill it."""
 
 
+class Setup(Protocol):
+    """The configuration that the nodes of a cluster share."""
+
+    world: World
+    folder: Path
+
+    def is_strict(self, number: int) -> bool: ...
+
+    def node_options(self, node: "Server") -> list[str]: ...
+
+    def connect(self, host: str, port: int, user: str, timeout_seconds: float) -> Wire: ...
+
+
 class Server:
-    def __init__(self, shard: int, number: int, folder: Path, settings: Settings) -> None:
-        self.shard = shard
-        #: The letter names the shard. With the autopilot, it is "a" for nodes, "b" for clones and "c" for a standby.
-        self.name = f"{chr(ord('a') + shard)}{number}"
-        self.host = host_of(shard, number)
+    def __init__(self, setup: Setup, group: int, number: int) -> None:
+        #: The letter is "a" for the nodes of the source, "b" for their clones, and "c" for those of a standby.
+        self.name = f"{chr(ord('a') + group)}{number}"
+        self.host = host_of(group, number)
         self.identifier = ""
         #: Whether its gateway has `gateway-consistency strict`.
-        self.is_strict = (shard + number) % 2 == 1
-        self.folder = folder / self.name
+        self.is_strict = setup.is_strict(number)
+        self.folder = setup.folder / self.name
         self.folder.mkdir()
-        own = {"port": PORT, "bind": self.host, "bind-source-addr": self.host, "dir": self.folder}
-        own["gateway-consistency"] = "strict" if self.is_strict else "per-key"
-        if settings.restores:
-            own |= {"archive-url": f"file://{folder}/archive", "archive-interval": 1}
-        directives = settings.directives() | own | ({"http-bind": self.host} if settings.kinds else {})
-        self._options = [word for name, value in directives.items() for word in (f"--{name}", str(value))]
-        self._options += os.environ.get("APUS_TEST_OPTIONS", "").split()
-        self._process: subprocess.Popen[bytes] | None = None
-        self._is_killed = False
+        self._setup = setup
+        self._process: Process | None = None
         self._is_stopped = False
+        self._may_end = False
+        self._peak_bytes = 0
+        self._idle_connections: list[Wire] = []
 
     def __repr__(self) -> str:
         return self.name
 
+    def __hash__(self) -> int:
+        """Gives sets the same order in each run."""
+        return hash(self.name)
+
     @property
     def is_running(self) -> bool:
         """Whether the server was started, and was neither killed nor stopped since."""
-        return self._process is not None and not self._is_killed and not self._is_stopped
+        return self._process is not None and not self._is_stopped
+
+    @property
+    def is_alive(self) -> bool:
+        return self._process is not None and self._process.wait() is None
+
+    @property
+    def log(self) -> str:
+        return (self.folder / LOG).read_text(errors="backslashreplace")
+
+    # The process
 
     def start(self) -> None:
         """Starts the process, and does not wait until it listens."""
-        self.wait_for_end()
-        with (self.folder / "output.log").open("ab") as log:
-            # setpriv makes the kernel kill the server when this process ends.
-            self._process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *COMMAND, *self._options],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                process_group=0,
-            )
-        self._is_killed = False
+        assert not self._process
+        self._idle_connections = []
+        self._process = self._setup.world.start_server(self.name, self._setup.node_options(self), self.folder)
 
     def kill(self) -> None:
-        self.send_signal(signal.SIGKILL)
-        self._is_killed = True
-
-    def send_signal(self, number: signal.Signals) -> None:
-        """Signals the server and its children, which write snapshots."""
-        if self._process and self._process.poll() is None:
-            os.killpg(self._process.pid, number)
-        self._is_stopped = number == signal.SIGSTOP
-
-    def limit_files(self, byte_count: int = resource.RLIM_INFINITY) -> None:
-        """Makes writes beyond this size fail in each file, until the next call or start."""
-        assert self._process
-        hard_limit = resource.getrlimit(resource.RLIMIT_FSIZE)[1]
-        limit = hard_limit if byte_count == resource.RLIM_INFINITY else byte_count
-        resource.prlimit(self._process.pid, resource.RLIMIT_FSIZE, (limit, hard_limit))
-
-    def wait_for_stop(self) -> None:
-        """Waits until all threads have stopped after SIGSTOP."""
-        if self._process and self._process.poll() is None:
-            os.waitid(os.P_PID, self._process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
-
-    def wait_for_end(self) -> None:
-        if self._process:
-            self._process.wait()
+        """Raises Exited if the process has already ended by itself."""
         self.check_process()
+        if process := self.release_process():
+            process.kill()
+
+    def terminate(self, limit_seconds: float) -> None:
+        """Ends the node as a service manager does. Raises Exited unless it ends in time, and without an error."""
+        process = self.release_process()
+        assert process
+        process.terminate()
+        if (code := process.wait(limit_seconds)) != 0:
+            process.kill()
+            raise Exited(f"{self} has the exit code {code} after SIGTERM: {self._last_words()}")
+
+    def stop(self) -> None:
+        assert self._process
+        self._is_stopped = True
+        self._process.stop()
+
+    def resume(self) -> None:
+        assert self._process
+        self._process.resume()
+        self._is_stopped = False
+
+    def release_process(self) -> Process | None:
+        """Hands the process to a caller that ends it."""
+        self._peak_bytes = self.take_peak_bytes()
+        process, self._process, self._is_stopped = self._process, None, False
+        return process
 
     def check_process(self) -> None:
         """Raises Exited if the process has ended by itself."""
-        code = self._process.poll() if self._process else None
-        if code is not None and not (self._is_killed and code == -signal.SIGKILL):
-            raise Exited(f"{self} has ended by itself with the code {code}")
+        if self._process and (code := self._process.wait()) is not None:
+            if not (self._may_end and code == 1):
+                raise Exited(f"{self} has ended by itself with the code {code}: {self._last_words()}")
+
+    @contextlib.contextmanager
+    def restarted_after_errors(self) -> Iterator[None]:
+        """Lets the server end with an error, but not crash. It then starts again after the block."""
+        self._may_end = True
+        yield
+        if not self.is_alive:
+            self.kill()
+            self.start()
+        self._may_end = False
+
+    def take_peak_bytes(self) -> int:
+        """Returns the most resident memory since the last call, also of processes that have ended meanwhile."""
+        peak, self._peak_bytes = self._peak_bytes, 0
+        return max(peak, self._process.take_peak_bytes()) if self._process else peak
+
+    def _last_words(self) -> str:
+        before_crash = self.log.rpartition("=== APUS BUG REPORT START")[0]
+        return (before_crash or self.log).strip().rpartition("\n")[2]
+
+    # Connections
 
     def connect(self, timeout_seconds: float) -> Wire:
-        return Wire((self.host, PORT), timeout_seconds)
+        """Connects the administrator to the ordinary port, with all databases. Raises OSError if that fails."""
+        return self._setup.connect(self.host, PORT, "admin", timeout_seconds)
 
-    def connect_to_gateway(self, timeout_seconds: float) -> Wire:
-        return Wire((self.host, GATEWAY_PORT), timeout_seconds)
+    def connect_to_gateway(self, timeout_seconds: float, user: str = "app") -> Wire:
+        return self._setup.connect(self.host, GATEWAY_PORT, user, timeout_seconds)
 
     def pipeline(self, commands: Sequence[Sequence[object]]) -> list[Any]:
         """Returns the replies. Raises Unsettled if one is missing or an error."""
@@ -132,5 +166,17 @@ class Server:
         """Returns the reply of a command like INFO as a dictionary."""
         return dict(line.split(":", 1) for line in self.call(*words).decode().splitlines() if ":" in line)
 
-    def _borrow_connection(self) -> AbstractContextManager[Wire]:
-        return self.connect(10)
+    @contextlib.contextmanager
+    def _borrow_connection(self) -> Iterator[Wire]:
+        """Reuses connections, because a TLS handshake for each question would load the nodes more than the clients."""
+        idle = self._idle_connections
+        try:
+            wire = idle.pop()
+        except IndexError:
+            wire = self.connect(REPLY_SECONDS)
+        try:
+            yield wire
+        except BaseException:
+            wire.close()
+            raise
+        idle.append(wire)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from gateway_history import PARTIAL, Exchange, GatewayHistory
-from history import Append, History, Kind, Outcome
+from histories.gateway_history import PARTIAL, Exchange, GatewayHistory
+from histories.history import Append, History, Kind, Outcome
 from wire import Error, Null
 
 NIL, TIMEOUT = Null("null bulk"), Null("null array")

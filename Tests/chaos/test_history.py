@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from history import Append, History, Kind, Outcome, Read
+from histories.history import Append, History, Kind, Outcome, Read
 
 SEEDS = range(100)
 

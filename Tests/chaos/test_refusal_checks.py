@@ -5,13 +5,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from gateway_history import Exchange
-from history import Kind
-from leaving_clients import JOBS, check_queue, require_free_places
-from message_history import Delivery, MessageHistory
+from histories.gateway_history import Exchange
+from histories.history import Kind
+from histories.leaving_clients import JOBS, check_queue, require_free_places
+from histories.message_history import Delivery, MessageHistory
+from histories.transaction_history import TransactionHistory
+from histories.transaction_workload import with_scripts
 from servers import Unsettled
-from transaction_history import TransactionHistory
-from transaction_workload import with_scripts
 from wire import Error
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from search_history import Answer, Document, SearchHistory
+from histories.search_history import Answer, Document, SearchHistory
 
 
 @pytest.mark.parametrize(

@@ -1,19 +1,15 @@
 """A known fault of the swarm explains its own findings, and no others."""
 
+import re
+
 import pytest
 
-from swarm.draw import Fault, Feature, Round
+from swarm.catalog import Fault, Feature
+from swarm.draw import Round
 from swarm.findings import Check, Finding
 from swarm.known import KNOWN_FAULTS, KnownFault
-from swarm.options import draws, parse_arguments
 
-KNOWN = KnownFault(
-    "",
-    "--seed 1 --features tier --faults fill",
-    frozenset({Feature.TIER}),
-    Fault.FILL,
-    {Check.MEMORY: r"a\d uses too much"},
-)
+KNOWN = KnownFault("", frozenset({Fault.FILL}), {Check.MEMORY: r"a\d uses too much"}, frozenset({Feature.TIER}))
 FINDING = Finding(Check.MEMORY, "a1 uses too much")
 FEATURES = frozenset({Feature.TIER, Feature.TLS})
 DURING = Round(Fault.FILL, Fault.KILL)
@@ -37,7 +33,6 @@ def test_the_features_the_fault_the_check_and_the_whole_symptom_must_fit(finding
     assert not KNOWN.explains(finding, features, during)
 
 
-@pytest.mark.parametrize("known", [KNOWN, *KNOWN_FAULTS], ids=lambda known: known.arguments)
-def test_the_arguments_of_a_known_fault_have_its_features_and_its_fault(known):
-    [shown] = draws(parse_arguments(known.arguments.split()))
-    assert known.features <= shown.features and known.fault in shown.rounds[-1].faults
+@pytest.mark.parametrize("known", KNOWN_FAULTS, ids=lambda known: known.summary)
+def test_a_known_fault_fits_no_arbitrary_symptom(known):
+    assert known.faults and not any(re.fullmatch(pattern, "a1 has a problem") for pattern in known.symptoms.values())

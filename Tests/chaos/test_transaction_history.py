@@ -4,10 +4,10 @@ import random
 
 import pytest
 
-from gateway_history import COMMITTED, UNKNOWN_OUTCOME, Exchange
-from history import Kind, Outcome
-from serial_order import Operation, Transaction, anomalies
-from transaction_history import TransactionHistory
+from histories.gateway_history import COMMITTED, UNKNOWN_OUTCOME, Exchange
+from histories.history import Kind, Outcome
+from histories.serial_order import Operation, Transaction, anomalies
+from histories.transaction_history import TransactionHistory
 from wire import Error, Null
 
 NIL = Null("null bulk")

@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from gateway_history import Exchange
+from histories.gateway_history import Exchange
 from servers import Server
 from wire import Closed, Wire, command
 

@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from history import Anomaly, Append, History, Kind, Outcome, Read, wall_clock
+from histories.history import Anomaly, Append, History, Kind, Outcome, Read, wall_clock
 from wire import Error, Null
 
 QUEUE, STRING = "queue:", "string:"

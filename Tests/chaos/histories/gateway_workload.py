@@ -12,12 +12,12 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from connection import Connection, Pipeline
-from gateway_history import POPS, QUEUE, STRING, Exchange, GatewayHistory
-from history import Outcome
+from histories.connection import Connection, Pipeline
+from histories.gateway_history import POPS, QUEUE, STRING, Exchange, GatewayHistory
+from histories.history import Outcome
+from histories.workload import Lists
 from servers import Server, Unsettled
 from wire import Closed
-from workload import Lists
 
 PRODUCER_COUNT = 6
 CONSUMER_COUNT = 3
@@ -102,8 +102,8 @@ class GatewayWorkload:
         self, nodes: Sequence[Server], lists: Sequence[Lists], rate: float, patience: float, chance: random.Random
     ) -> None:
         """`rate` is the commands per second. A reply that takes more than `patience` seconds is an anomaly."""
-        #: One for each round.
-        self.histories: list[GatewayHistory] = []
+        self._histories: list[GatewayHistory] = []
+        self._numbers = itertools.count()
         self._nodes = nodes
         self._lists = lists
         self._pause_seconds = PRODUCER_COUNT * PIPELINE_LENGTH / rate
@@ -113,9 +113,9 @@ class GatewayWorkload:
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
         """Runs the clients on new queues. Afterwards every request is recorded."""
-        number = len(self.histories)
+        number = next(self._numbers)
         history = GatewayHistory([f"{lists.tag}{QUEUE}{number}" for lists in self._lists])
-        self.histories.append(history)
+        self._histories.append(history)
         chances = [random.Random(self._chance.random()) for _ in range(PRODUCER_COUNT + CONSUMER_COUNT)]
         stop_producers, stop_consumers = threading.Event(), threading.Event()
 
@@ -146,6 +146,11 @@ class GatewayWorkload:
                 stop_producers.set()
         for run in producers:
             run.result()
+
+    def take(self) -> list[GatewayHistory]:
+        """Returns the histories since the last call."""
+        taken, self._histories = self._histories, []
+        return taken
 
     def require_service(self) -> None:
         """Raises Unsettled unless the gateway of each running node reads all slots."""

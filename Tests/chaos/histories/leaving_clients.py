@@ -7,7 +7,7 @@ import contextlib
 import time
 from collections.abc import Iterator, Sequence
 
-from history import Anomaly, Kind
+from histories.history import Anomaly, Kind
 from servers import Server, Unsettled
 from wire import Closed, command
 

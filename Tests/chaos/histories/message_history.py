@@ -6,7 +6,7 @@ A message is the name of a connection and a growing number. A subscriber may mis
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from history import Anomaly, Kind, wall_clock
+from histories.history import Anomaly, Kind, wall_clock
 
 
 class Delivery(NamedTuple):

@@ -8,9 +8,9 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from message_history import Delivery, MessageHistory
+from histories.message_history import Delivery, MessageHistory
+from histories.transaction_workload import script_words
 from servers import Server
-from transaction_workload import script_words
 from wire import Closed, Error, Wire
 
 BURST_LENGTH = 8

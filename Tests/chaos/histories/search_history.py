@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from history import Anomaly, Kind, wall_clock
+from histories.history import Anomaly, Kind, wall_clock
 
 SHOWN_NAMES = 5
 

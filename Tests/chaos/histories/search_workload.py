@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from cluster import Layout
-from search_history import Answer, Document, SearchHistory
+from histories.search_history import Answer, Document, SearchHistory
+from histories.workload import Lists
+from layout import Layout
 from servers import Server, Unsettled
 from wire import Closed, Wire, command
-from workload import Lists
 
 INDEX = "documents"
 READER_COUNT = 2
@@ -33,15 +33,11 @@ class SearchWorkload:
         self._acknowledged: list[Document] = []
         self._stop = threading.Event()
 
-    def prepare(self, layout: Layout) -> None:
-        """Creates the index and a document in each slot. Raises Unsettled if it must be repeated."""
+    @property
+    def definition(self) -> list[object]:
+        """The command that creates the index."""
         prefixes = [f"{lists.tag}document:" for lists in self._lists]
-        schema = "SCHEMA round NUMERIC name TAG".split()
-        self._nodes[0].call("FT._CREATEIFNX", INDEX, "PREFIX", len(prefixes), *prefixes, *schema)
-        for lists in self._lists:
-            if not self._add(lists, layout.owner(lists.slot).connect, 10):
-                raise Unsettled(f"the slot {lists.slot} takes no document")
-        self._make_due()
+        return ["FT._CREATEIFNX", INDEX, "PREFIX", len(prefixes), *prefixes, *"SCHEMA round NUMERIC name TAG".split()]
 
     @contextlib.contextmanager
     def running(self, layout: Layout) -> Iterator[None]:
@@ -99,7 +95,7 @@ class SearchWorkload:
 
     def _ask(self, chance: random.Random, seconds: float) -> str | None:
         """Asks for the documents of this round and the one before. Returns a sentence if the query fails."""
-        node, rounds = chance.choice(self._nodes), range(self._round - 1, self._round + 1)
+        node, rounds = chance.choice(self._running()), range(self._round - 1, self._round + 1)
         verb, options = chance.choice(
             [("FT.SEARCH", "NOCONTENT LIMIT 0 100000"), ("FT.AGGREGATE", "GROUPBY 1 @name REDUCE COUNT 0")]
         )
@@ -114,6 +110,9 @@ class SearchWorkload:
             names = [name.decode() for _, name, _, count in reply[1:] for _ in range(int(count))]
         self.history.record(Answer(rounds, names, reply[0], f"{verb} on {node}", start))
         return None
+
+    def _running(self) -> Sequence[Server]:
+        return [node for node in self._nodes if node.is_running] or self._nodes
 
     def _call(self, connect: Callable[[float], Wire], words: Sequence[object], seconds: float) -> Any:
         """Returns None if the reply does not come in time, or before the end of the round."""

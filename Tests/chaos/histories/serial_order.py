@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from history import Anomaly, Kind, Outcome, wall_clock
+from histories.history import Anomaly, Kind, Outcome, wall_clock
 
 FinalLists = Mapping[str, Sequence[bytes]]
 

@@ -9,10 +9,10 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-import serial_order
-from gateway_history import COMMITTED, REDIRECTIONS, REFUSALS, STRING, UNKNOWN_OUTCOME, Exchange
-from history import Anomaly, Kind, Outcome, wall_clock
-from serial_order import Operation, Transaction
+from histories import serial_order
+from histories.gateway_history import COMMITTED, REDIRECTIONS, REFUSALS, STRING, UNKNOWN_OUTCOME, Exchange
+from histories.history import Anomaly, Kind, Outcome, wall_clock
+from histories.serial_order import Operation, Transaction
 from wire import Error, Null
 
 #: More appends to one slot begin a new journal.
@@ -53,16 +53,6 @@ class TransactionHistory:
         """A string is a list of one value."""
         journals = {key: final[key] for key in self._journals}
         return [*self._found, *self._check_strings(final), *serial_order.anomalies(self._transactions, journals)]
-
-    def torn_in(self, values: Mapping[str, Sequence[bytes]]) -> Iterator[Anomaly]:
-        """Checks the data of any moment."""
-        if sum(balances := [sum(amounts(values[key])) for key in self.accounts]):
-            yield Anomaly(Kind.UNBALANCED, 0, f"{self.accounts} are {balances}")
-        if len(set(counts := [sum(amounts(values[key])) for key in self.counters])) > 1:
-            yield Anomaly(Kind.PARTIAL, 0, f"{self.counters} are {counts}")
-        for transaction in self._transactions:
-            if len({each.value in values[each.key] for each in transaction.operations if each.value}) > 1:
-                yield Anomaly(Kind.PARTIAL, 0, str(transaction))
 
     def journal(self, tag: str, team: str, is_append: bool) -> str:
         """Returns the present journal that a team of clients has in a slot."""

@@ -8,15 +8,15 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Layout
-from connection import Connection, Pipeline
-from gateway_history import Exchange
-from serial_order import Operation
+from histories.connection import Connection, Pipeline
+from histories.gateway_history import Exchange
+from histories.serial_order import Operation
+from histories.transaction_history import TransactionHistory, amounts
+from histories.workload import SLOTS, Lists
+from layout import Layout, slot_of
 from servers import Server, Unsettled
-from settings import Settings
-from transaction_history import TransactionHistory, amounts
+from settings import PATIENCE_SECONDS
 from wire import Closed, Error, Null, Wire
-from workload import SLOTS, Lists, slot_of
 
 #: These clients use all slots.
 GENERAL_CLIENT_COUNT = 5
@@ -26,8 +26,7 @@ CLIENT_COUNT = GENERAL_CLIENT_COUNT + PAIR_CLIENT_COUNT
 ACCOUNT_COUNT = 6
 COUNTER_COUNT = 3
 BURST_PAUSE_SECONDS = 0.01
-OBSERVER_PAUSE_SECONDS = 0.02
-SNAPSHOT_PAUSE_SECONDS = 0.5
+SNAPSHOT_PAUSE_SECONDS = 2
 
 TRANSFER = "return {redis.call('DECRBY', KEYS[1], ARGV[1]), redis.call('INCRBY', KEYS[2], ARGV[1])}"
 #: A change between its reads and its writes is overwritten, and so changes the sum. It reads its own writes, too.
@@ -80,7 +79,6 @@ class Client:
         connection: Connection,
         lists: Sequence[Lists],
         history: TransactionHistory,
-        has_autopilot: bool,
         chance: random.Random,
     ) -> None:
         self._values = (f"{name}-{number}".encode() for number in itertools.count())
@@ -89,7 +87,6 @@ class Client:
         self._connection = connection
         self._lists = lists
         self._history = history
-        self._has_autopilot = has_autopilot
         self._chance = chance
         self._round_start = time.monotonic()
 
@@ -191,7 +188,7 @@ class Client:
         else:
             return
         # A read of one shard can be stale during a hand-over, as docs/internals/write-quorum.md says.
-        had_hand_over = self._has_autopilot or all(lists.burst_end > self._round_start for lists in slots)
+        had_hand_over = all(lists.burst_end > self._round_start for lists in slots)
         self._history.record_journals(list(map(Operation, keys, values)), exchange, had_hand_over and not any(values))
 
 
@@ -238,44 +235,49 @@ def take_snapshots(nodes: Sequence[Server], chance: random.Random, stop: threadi
 
 
 class TransactionWorkload:
-    def __init__(self, nodes: Sequence[Server], lists: Sequence[Lists], settings: Settings, chance: random.Random):
-        #: One for each round.
-        self.histories: list[TransactionHistory] = []
+    def __init__(self, nodes: Sequence[Server], lists: Sequence[Lists], rate: int, chance: random.Random):
+        """`rate` is the transactions per second, apart from short bursts."""
+        self._histories: list[TransactionHistory] = []
+        self._numbers = itertools.count()
         self._nodes = nodes
         self._lists = lists
-        self._settings = settings
+        self._rate = rate
         self._chance = random.Random(chance.random())
 
     @contextlib.contextmanager
     def running(self, layout: Layout) -> Iterator[None]:
         """Runs the clients on new keys. Afterwards every request is recorded."""
-        name, settings, stop = str(len(self.histories)), self._settings, threading.Event()
+        name, stop = str(next(self._numbers)), threading.Event()
         shards = {lists.tag: layout.owner(lists.slot) for lists in self._lists}
         accounts, counters = (self._spread_tags(shards, count) for count in (ACCOUNT_COUNT, COUNTER_COUNT))
         history = TransactionHistory(name, shards, accounts, counters)
-        self.histories.append(history)
+        self._histories.append(history)
         pairs = itertools.cycle(itertools.combinations(layout.primaries, 2))
         with ThreadPoolExecutor(CLIENT_COUNT + 2) as threads:
             try:
                 observer = Observer(self._nodes, layout, history, random.Random(self._chance.random()))
-                # Without reservations, an old value shows only for a moment.
                 runs = [
-                    threads.submit(observer.run, 0 if settings.skipped else OBSERVER_PAUSE_SECONDS, stop),
+                    threads.submit(observer.run, 1 / self._rate, stop),
                     threads.submit(take_snapshots, self._nodes, random.Random(self._chance.random()), stop),
                 ]
                 for index in range(CLIENT_COUNT):
                     chance = random.Random(self._chance.random())
-                    connection = Connection(self._nodes, history.note_unanswered, settings.recovery_seconds, chance)
+                    connection = Connection(self._nodes, history.note_unanswered, PATIENCE_SECONDS, chance)
                     is_general = index < GENERAL_CLIENT_COUNT
                     owners = layout.primaries if is_general else next(pairs)
                     lists = [each for each in self._lists if shards[each.tag] in owners] or self._lists
-                    client = Client(f"t{name}.{index}", connection, lists, history, bool(settings.kinds), chance)
-                    runs.append(threads.submit(client.run, is_general, CLIENT_COUNT / settings.transaction_rate, stop))
+                    client = Client(f"t{name}.{index}", connection, lists, history, chance)
+                    runs.append(threads.submit(client.run, is_general, CLIENT_COUNT / self._rate, stop))
                 yield
             finally:
                 stop.set()
         for run in runs:
             run.result()
+
+    def take(self) -> list[TransactionHistory]:
+        """Returns the histories since the last call."""
+        taken, self._histories = self._histories, []
+        return taken
 
     def require_no_records(self) -> None:
         """Raises Unsettled while a running node has a reservation or a decision."""

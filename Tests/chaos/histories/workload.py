@@ -4,21 +4,19 @@ Each client keeps to one slot, so a slot that waits holds up no other. No partit
 a node that wrongly believes it owns a slot still gets requests.
 """
 
-import binascii
 import contextlib
 import itertools
 import random
 import threading
 import time
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from cluster import SLOT_COUNT, Layout
-from gateway_history import STRING
-from history import Append, History, Outcome, Read
-from servers import Server, Unsettled
+from histories.history import Append, History, Outcome, Read
+from layout import Layout, slot_of
+from servers import Server
+from settings import SLOT_COUNT
 from wire import Closed, Error, Wire
 
 #: Each shard starts with four of these slots.
@@ -29,19 +27,7 @@ READ_SHARE = 0.1
 RANDOM_NODE_SHARE = 0.05
 BURST_PAUSE_SECONDS = 0.004
 #: A request that gets one of these errors had no effect. NOT_SENT stands for a connection that could not be opened.
-REFUSALS = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "NOREPLICAS", "LOADING", "NOT_SENT")
-
-
-def slot_of(key: str) -> int:
-    """Returns the slot of a key that begins with its hash tag, as all keys of the test do."""
-    return binascii.crc_hqx(key[1:].partition("}")[0].encode(), 0) % SLOT_COUNT
-
-
-def read_keys(server: Server, keys: Sequence[str]) -> dict[str, list[bytes]]:
-    """Reads from a primary or a replica. A string is returned as a list of one value."""
-    requests = [("MGET", key) if STRING in key else ("LRANGE", key, 0, -1) for key in keys]
-    replies = server.pipeline([("READONLY",), *requests])[1:]
-    return {key: [value for value in reply if value] for key, reply in zip(keys, replies, strict=True)}
+REFUSALS = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "NOREPLICAS", "LOADING", "OOM", "MISCONF", "NOT_SENT")
 
 
 class Lists:
@@ -50,14 +36,13 @@ class Lists:
     def __init__(self, slot: int) -> None:
         self.slot = slot
         self.histories: list[History] = []
-        #: When the newest acknowledged append was sent.
-        self.last_success = 0.0
         self.burst_end = 0.0
         self.tag = next(tag for number in itertools.count() if slot_of(tag := f"{{{number}}}") == slot)
+        self._numbers = itertools.count()
         self._lock = threading.Lock()
 
     def begin_list(self) -> None:
-        self.histories.append(History(f"{self.tag}{len(self.histories)}"))
+        self.histories.append(History(f"{self.tag}{next(self._numbers)}"))
 
     def newest(self) -> History:
         with self._lock:
@@ -67,15 +52,11 @@ class Lists:
 
 
 class Client:
-    def __init__(
-        self, name: str, lists: Lists, seeds: Sequence[Server], others: Sequence[Server], chance: random.Random
-    ) -> None:
+    def __init__(self, name: str, lists: Lists, seeds: Sequence[Server], chance: random.Random) -> None:
         self.lists = lists
-        #: The errors that are neither refusals nor NOQUORUM. Their outcome counts as unknown.
-        self.other_errors: Counter[str] = Counter()
         self._values = (f"{name}-{number}".encode() for number in itertools.count())
         self._seeds = seeds
-        self._servers = {server.host: server for server in (*seeds, *others)}
+        self._servers = {server.host: server for server in seeds}
         self._chance = chance
         self._wires: dict[Server, Wire] = {}
 
@@ -88,7 +69,7 @@ class Client:
             if code in ("MOVED", "ASK"):
                 # The host is missing if another node has taken the owner's address.
                 host = reply.split()[2].rpartition(":")[0]
-                server = self._servers[host] if host else self._chance.choice(self._seeds)
+                server = self._servers.get(host) or self._chance.choice(self._seeds)
                 # Two nodes may point at each other, so only the first redirection is followed at once.
                 if not was_redirected:
                     was_redirected = True
@@ -114,7 +95,6 @@ class Client:
         reply = self._call(server, is_asking, "RPUSH", history.key, value)
         if isinstance(reply, int):
             outcome, length = Outcome.ACKNOWLEDGED, reply
-            self.lists.last_success = start
         else:
             is_refused = isinstance(reply, Error) and reply.partition(" ")[0] in REFUSALS
             outcome, length = Outcome.REFUSED if is_refused else Outcome.UNKNOWN, 0
@@ -136,28 +116,25 @@ class Client:
         code = reply.partition(" ")[0] if isinstance(reply, Error) else None
         if reply is None or code == "NOQUORUM":
             self._wires.pop(server).close()
-        elif code and code not in REFUSALS:
-            self.other_errors[reply] += 1
         return reply
 
 
 class Workload:
-    def __init__(
-        self, seeds: Sequence[Server], rate: int, chance: random.Random, others: Sequence[Server] = ()
-    ) -> None:
-        """Clients try the `seeds` at random, and reach the `others` only if they are redirected there."""
+    def __init__(self, seeds: Sequence[Server], rate: int, chance: random.Random) -> None:
+        """`rate` is the requests per second, apart from short bursts."""
         self.lists = [Lists(slot) for slot in SLOTS]
         self._clients = [
-            Client(str(number), lists, seeds, others, random.Random(chance.random()))
+            Client(str(number), lists, seeds, random.Random(chance.random()))
             for number, lists in enumerate(self.lists * CLIENTS_PER_SLOT)
         ]
         self._pause_seconds = len(self._clients) / rate
 
-    def histories(self) -> list[History]:
-        return [history for lists in self.lists for history in lists.histories]
-
-    def other_errors(self) -> Counter[str]:
-        return sum((client.other_errors for client in self._clients), Counter())
+    def take_histories(self) -> list[History]:
+        """Returns those since the last call."""
+        taken = [history for lists in self.lists for history in lists.histories]
+        for lists in self.lists:
+            lists.histories = []
+        return taken
 
     @contextlib.contextmanager
     def running(self, layout: Layout) -> Iterator[None]:
@@ -182,7 +159,3 @@ class Workload:
         for lists in self.lists:
             if lists.slot in slots:
                 lists.burst_end = time.monotonic() + seconds
-
-    def require_writes_since(self, moment: float) -> None:
-        if waiting := [lists.slot for lists in self.lists if lists.last_success < moment]:
-            raise Unsettled(f"the slots {waiting} accept no writes")

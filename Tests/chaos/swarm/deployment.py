@@ -1,71 +1,112 @@
 """The files that all nodes share: those of `apus init`, the certificates and the archive."""
 
+import itertools
+import os
 import ssl
-import threading
-from pathlib import Path
 
-from archive_check import run_tool
-from certificates import Authority, secure_wire
-from settings import GATEWAY_PORT, PORT, Settings, host_of
-from swarm.draw import Draw, Feature
-from wire import Wire
+from servers import Server
+from settings import PORT, SHARD_COUNT, Shape, host_of
+from swarm.catalog import Control, Feature
+from swarm.draw import Draw
+from swarm.tool import Tool
+from wire import Closed, Wire
+from worlds.world import World
 
+STANDBY_SHAPE = Shape(shard_count=2, replica_count=2, group=2)
 HIDDEN_FLUSHDB = "FLUSHDB-HIDDEN"
 #: With the feature `placement`, each of these is on one shard, and protected from eviction.
 QUEUE_DATABASES = "8-15"
+#: `./test cold` sets these.
+FURTHER_OPTIONS = os.environ.get("APUS_TEST_OPTIONS", "").split()
 
 Directives = dict[str, object]
+
+
+class CountingWire(Wire):
+    """Counts the commands of the clients."""
+
+    command_count = 0
+
+    def __init__(self, address: tuple[str, int], timeout_seconds: float) -> None:
+        Wire.__init__(self, address, timeout_seconds)
+
+    def send(self, data: bytes) -> None:
+        CountingWire.command_count += 1 + data.count(b"\r\n*")
+        self.socket.sendall(data)
 
 
 class Deployment:
     """With a `source`, the nodes are its standby. They share its users and certificates, but not its archive."""
 
-    def __init__(self, folder: Path, draw: Draw, shape: Settings, source: "Deployment | None" = None) -> None:
-        self.folder = folder
+    def __init__(self, world: World, draw: Draw, source: "Deployment | None" = None) -> None:
+        self.world = world
         self.draw = draw
         self.source = source
-        self.file: Path = source.file if source else folder / "init/apus.conf"
-        self.archive_url: str = f"file://{folder}/mount/archive"
-        (folder / "store").mkdir()
+        self.folder = world.folder / "standby" if source else world.folder
+        self.shape = STANDBY_SHAPE if source else Shape(SHARD_COUNT, draw.replica_count, group=0)
+        self.tool: Tool = source.tool if source else Tool(world)
+        self.file = world.folder / "init/apus.conf"
+        self.archive_url = f"file://{self.folder}/mount/archive"
+        self._seeds = [f"{host_of(self.shape.group, number + 1)}:{PORT}" for number in range(self.shape.node_count)]
+        self._link_numbers = itertools.count()
+        (self.folder / "store").mkdir(parents=True)
         self.mount_store(True)
-        self._seeds = [f"{host_of(shape.group, number + 1)}:{PORT}" for number in range(shape.node_count)]
-        self._authority: Authority | None = source._authority if source else None
         if not source:
-            archive = ["--archive-url", self.archive_url] if Feature.ARCHIVE in draw else []
-            run_tool("init", self.file.parent, "--maxmemory", draw.memory_bytes, *archive, "--seeds", *self._seeds)
-            self._authority = Authority(folder) if Feature.TLS in draw else None
-        self._context: ssl.SSLContext | None = self._authority.context() if self._authority else None
+            self._write_configuration()
+        self._authority = self.file.with_name("ca.crt") if Feature.TLS in draw else None
+        self.tls = ssl.create_default_context(cafile=self._authority) if self._authority else None
+        #: A resumed handshake takes a fraction of the time.
+        self._sessions: dict[str, ssl.SSLSession | None] = {}
+        self._passwords = {each.stem[:-9]: each.read_text().strip() for each in self.file.parent.glob("*-password")}
+
+    def _write_configuration(self) -> None:
+        draw = self.draw
+        options: list[object] = ["--maxmemory", draw.memory_bytes, "--replicas", draw.replica_count]
+        if Feature.ARCHIVE in draw:
+            options += ["--archive-url", self.archive_url]
+        if Feature.TLS in draw:
+            hosts = [host_of(group, number) for group in range(3) for number in self.shape.numbers]
+            hosts += [host_of(STANDBY_SHAPE.group, number) for number in STANDBY_SHAPE.numbers]
+            options += ["--tls", *(word for host in hosts for word in ("--tls-host", host))]
+        self.tool.run("init", self.file.parent, *options, "--seeds", *self._seeds)
 
     def mount_store(self, is_reachable: bool) -> None:
         """The path of the archive has a link. While that leads to a file, each access fails."""
-        link = self.folder / f"new-mount-{threading.get_ident()}"
+        link = self.folder / f"new-mount-{next(self._link_numbers)}"
         link.symlink_to("store" if is_reachable else self.file)
         link.replace(self.folder / "mount")
 
     def password(self, user: str) -> str:
-        return (self.file.parent / f"{user}-password").read_text().strip()
+        return self._passwords[user]
+
+    def is_strict(self, number: int) -> bool:
+        return Feature.PER_KEY not in self.draw or self.source is not None or number % 2 == 1
 
     def connect(self, host: str, port: int, user: str, timeout_seconds: float) -> Wire:
-        """Raises OSError or Closed unless the user is logged in."""
-        address = (host, port)
-        wire: Wire
-        if self._context:
-            wire = secure_wire(address, self._context, timeout=timeout_seconds)
-        else:
-            wire = Wire(address, timeout_seconds)
-        if (reply := wire.call("AUTH", user, self.password(user))) != "OK":
+        """Raises OSError unless the user is logged in. On the ordinary port, the connection gets all databases."""
+        wire: Wire = (
+            Wire((host, port), timeout_seconds) if user == "admin" else CountingWire((host, port), timeout_seconds)
+        )
+        login = [("AUTH", user, self.password(user)), *([("CLIENT", "CAPA", "databases")] if port == PORT else [])]
+        try:
+            if self.tls:
+                wire.socket = self.tls.wrap_socket(wire.socket, server_hostname=host, session=self._sessions.get(host))
+            if (reply := wire.pipeline(login)[0]) != "OK":
+                raise ConnectionError(f"{host}:{port} answers AUTH with {reply}")
+        except (OSError, Closed) as error:
             wire.close()
-            raise ConnectionError(f"{host}:{port} answers AUTH with {reply}")
+            raise error if isinstance(error, OSError) else ConnectionError(f"{host}:{port} has hung up") from None
+        if isinstance(wire.socket, ssl.SSLSocket):
+            self._sessions[host] = wire.socket.session
         return wire
 
     def run_cluster_tool(self, host: str, *words: object) -> str:
         """Runs `apus cluster` as the administrator. Raises Violation if it fails."""
-        return run_tool("cluster", *words, "--node", f"{host}:{PORT}", *self.tool_options())
+        return self.tool.run("cluster", *words, "--node", f"{host}:{PORT}", *self.tool_options())
 
-    def tool_options(self) -> list[str]:
+    def tool_options(self) -> list[object]:
         login = ["--user", "admin", "--password-file", self.file.parent / "admin-password"]
-        encryption = self._authority.tool_options() if self._authority else []
-        return [str(word) for word in (*login, *encryption)]
+        return [*login, *(["--tls", "--cacert", self._authority] if self._authority else [])]
 
     def storage_options(self) -> list[str]:
         """Returns the options that a server needs to load the files of a node, within the same memory."""
@@ -73,7 +114,7 @@ class Deployment:
         directives: Directives = {
             "maxmemory": draw.memory_bytes,
             "appendonly": "yes" if Feature.APPEND_ONLY in draw else "no",
-            "appendfsync": sizes.fsync_policy,
+            "appendfsync": "always" if Feature.SYNC_ALWAYS in draw else "everysec",
             "io-threads": sizes.worker_count if Feature.WORKERS in draw else 1,
         }
         if Feature.COMPRESSION in draw:
@@ -83,14 +124,16 @@ class Deployment:
         renaming = ["--rename-command", "FLUSHDB", HIDDEN_FLUSHDB] if Feature.RENAMING in draw else []
         return options_of(directives) + renaming
 
-    def node_options(self, host: str, folder: Path) -> list[str]:
+    def node_options(self, node: Server) -> list[str]:
         """Returns the file of `apus init`, and the options that change it."""
         draw, sizes = self.draw, self.draw.sizes
         directives: Directives = {
-            "bind": host,
-            "bind-source-addr": host,
-            "http-bind": host,
-            "dir": folder,
+            "bind": node.host,
+            "bind-source-addr": node.host,
+            "http-bind": node.host,
+            "dir": node.folder,
+            "gateway-consistency": "strict" if node.is_strict else "per-key",
+            "replica-write-quorum": 0 if draw.control is Control.QUORUM else min(self.shape.replica_count, 1),
             "enable-debug-command": "yes",
             "enable-protected-configs": "yes",
             "repl-backlog-size": sizes.backlog_bytes,
@@ -106,13 +149,10 @@ class Deployment:
         if self.source:
             directives |= {"standby-of": self.source.archive_url, "archive-url": self.archive_url}
             directives |= {"cluster-seeds": " ".join(self._seeds), "cluster-autopilot-nodes": len(self._seeds)}
+            directives["cluster-autopilot-replicas"] = self.shape.replica_count
         if Feature.EVICTION in draw:
             directives["maxmemory-policy"] = sizes.eviction_policy
-        if Feature.TLS in draw:
-            directives |= {"port": 0, "tls-port": PORT, "gateway-port": 0, "gateway-tls-port": GATEWAY_PORT}
-            directives |= {"tls-cluster": "yes", "tls-replication": "yes"}
-        certificates = self._authority.directives() if self._authority else []
-        return [str(self.file), *options_of(directives), *self.storage_options(), *map(str, certificates)]
+        return [str(self.file), *options_of(directives), *self.storage_options(), *FURTHER_OPTIONS]
 
 
 def options_of(directives: Directives) -> list[str]:

@@ -6,7 +6,21 @@ faults that need this feature.
 
 import random
 from dataclasses import dataclass, replace
-from enum import StrEnum
+
+from swarm.catalog import (
+    AIMS,
+    DISRUPTIONS,
+    FEATURE_SHARES,
+    ONLY_IN_LOCKSTEP,
+    OPERATIONS,
+    SECOND_FAULTS,
+    WITHOUT_DISRUPTION,
+    Control,
+    Fault,
+    Feature,
+    is_possible,
+    with_needs,
+)
 
 KB = 1 << 10
 MB = 1 << 20
@@ -14,106 +28,48 @@ MB = 1 << 20
 BASE_BYTES = 12 * MB
 #: With TLS, the buffers of several workers and of their links add about so much to the base.
 BUFFER_BYTES = 8 * MB
-
-
-class Feature(StrEnum):
-    ARCHIVE = "archive"
-    COMPRESSION = "compression"
-    TIER = "tier"
-    SEARCH = "search"
-    SCRIPTS = "scripts"
-    EXPIRY = "expiry"
-    EVICTION = "eviction"
-    DATABASES = "databases"
-    TRACKING = "tracking"
-    TLS = "tls"
-    APPEND_ONLY = "append-only"
-    WORKERS = "workers"
-    RENAMING = "renaming"
-    PLACEMENT = "placement"
-    STANDBY = "standby"
-
-
-class Fault(StrEnum):
-    # Operations
-    FAILOVER = "failover"
-    MOVE_SLOTS = "move-slots"
-    MOVE_KEYS = "move-keys"
-    REPLACE_NODE = "replace-node"
-    ADD_SHARD = "add-shard"
-    REMOVE_SHARD = "remove-shard"
-    SAVE = "save"
-    LARGE_READ = "large-read"
-    FILL = "fill"
-    FLUSH = "flush"
-    REINDEX = "reindex"
-    RESTORE = "restore"
-    ROLLBACK = "rollback"
-    SCRIPT_BURST = "script-burst"
-    LONG_SCRIPTS = "long-scripts"
-    PLACE = "place"
-    LOSE_SHARD = "lose-shard"
-    LOSE_MAJORITY = "lose-majority"
-    # Disruptions
-    KILL = "kill"
-    RESTART = "restart"
-    WIPE = "wipe"
-    STOP = "stop"
-    PARTITION = "partition"
-    RESYNC = "resync"
-    STORE_OUTAGE = "store-outage"
-    SLOW_DISK = "slow-disk"
-    HANG = "hang"
-
-
-#: A round has an operation of an administrator or a client, and a disruption at the same time.
-OPERATIONS = tuple(Fault)[: tuple(Fault).index(Fault.KILL)]
-DISRUPTIONS = tuple(Fault)[len(OPERATIONS) :]
-DISASTERS = frozenset({Fault.LOSE_SHARD, Fault.LOSE_MAJORITY})
-#: These operations replace data, so no client runs meanwhile.
-WITHOUT_CLIENTS = frozenset({Fault.RESTORE, Fault.ROLLBACK}) | DISASTERS
-#: The manual promises nothing for these operations if a node fails meanwhile.
-WITHOUT_DISRUPTION = WITHOUT_CLIENTS | {Fault.MOVE_KEYS}
-#: A run has these features and faults only if an option names them.
-ON_REQUEST = (
-    frozenset[Feature | Fault]({Feature.STANDBY, Fault.SCRIPT_BURST, Fault.LONG_SCRIPTS, Fault.HANG}) | DISASTERS
-)
-NEEDS: dict[Feature | Fault, Feature] = {
-    Feature.STANDBY: Feature.ARCHIVE,
-    Fault.LOSE_SHARD: Feature.ARCHIVE,
-    Fault.PLACE: Feature.PLACEMENT,
-    Fault.FLUSH: Feature.DATABASES,
-    Fault.REINDEX: Feature.SEARCH,
-    Fault.STORE_OUTAGE: Feature.ARCHIVE,
-    Fault.SLOW_DISK: Feature.TIER,
-}
+#: No run fills a spool of this size, so its archive must have no gap.
+AMPLE_SPOOL_BYTES = 1024 * MB
+SECOND_FAULT_SHARE = 0.7
 
 
 @dataclass(frozen=True)
 class Round:
     operation: Fault | None = None
     disruption: Fault | None = None
+    second: Fault | None = None
 
     @classmethod
     def parse(cls, text: str) -> "Round":
-        """Reads `save`, `kill`, `save+kill` or `none`. Raises ValueError for anything else."""
+        """Reads texts such as `save`, `save+kill+at-election` or `none`. Raises ValueError for anything else."""
         faults = [] if text == "none" else [Fault(name) for name in text.split("+")]
-        operations, disruptions = ([each for each in faults if each in kind] for kind in (OPERATIONS, DISRUPTIONS))
-        if len(operations) > 1 or len(disruptions) > 1 or (disruptions and WITHOUT_DISRUPTION.intersection(operations)):
+        kinds = [[each for each in faults if each in kind] for kind in (OPERATIONS, DISRUPTIONS, SECOND_FAULTS)]
+        parsed = cls(*(next(iter(each), None) for each in kinds))
+        if len(parsed.faults) < len(faults) or (parsed.disruption and parsed.operation in WITHOUT_DISRUPTION):
             raise ValueError(f"the faults {text} cannot share a round")
-        return cls(next(iter(operations), None), next(iter(disruptions), None))
+        if parsed.second and parsed.second not in parsed.possible_aims:
+            raise ValueError(f"in {text}, no other fault leads to the moment of {parsed.second}")
+        return parsed
 
     def __str__(self) -> str:
         return "+".join(self.faults) or "none"
 
     @property
     def faults(self) -> tuple[Fault, ...]:
-        return tuple(fault for fault in (self.operation, self.disruption) if fault)
+        return tuple(fault for fault in (self.operation, self.disruption, self.second) if fault)
+
+    @property
+    def possible_aims(self) -> list[Fault]:
+        """The second faults whose moment the other two may bring."""
+        return [each for each in SECOND_FAULTS if not AIMS[each].isdisjoint({self.operation, self.disruption})]
+
+    def without(self, *unwanted: Fault) -> "Round":
+        rest = Round(*(None if each in unwanted else each for each in (self.operation, self.disruption, self.second)))
+        return rest if rest.second in rest.possible_aims else replace(rest, second=None)
 
     def possible_with(self, features: frozenset[Feature]) -> "Round":
-        """Returns the round without the faults that need another feature."""
-        pair = (self.operation, self.disruption)
-        return Round(*(fault if fault and is_possible(fault, features) else None for fault in pair))
+        """Returns the round without the faults that need other features."""
+        return self.without(*(fault for fault in self.faults if not is_possible(fault, features)))
 
 
 @dataclass(frozen=True)
@@ -125,7 +81,6 @@ class Sizes:
     spool_bytes: int
     upload_milliseconds: int
     eviction_policy: str
-    fsync_policy: str
     worker_count: int
 
     def __str__(self) -> str:
@@ -136,11 +91,7 @@ class Sizes:
 
     @property
     def tier_bytes(self) -> int:
-        return 4 * self.memory_bytes
-
-
-#: No run fills a spool of this size, so its archive must have no gap.
-AMPLE_SPOOL_BYTES = 1024 * MB
+        return 2 * self.memory_bytes
 
 
 @dataclass(frozen=True)
@@ -149,9 +100,15 @@ class Draw:
     features: frozenset[Feature]
     sizes: Sizes
     rounds: tuple[Round, ...]
+    is_in_lockstep: bool = True
+    control: Control | None = None
 
     def __contains__(self, feature: Feature) -> bool:
         return feature in self.features
+
+    @property
+    def replica_count(self) -> int:
+        return 0 if Feature.NO_REPLICAS in self else 1 if Feature.ONE_REPLICA in self else 2
 
     @property
     def memory_bytes(self) -> int:
@@ -169,13 +126,18 @@ class Draw:
         return str(replace(self.sizes, memory_bytes=self.memory_bytes, spool_bytes=self.spool_bytes))
 
     @property
+    def arguments(self) -> str:
+        """The options that repeat this draw."""
+        rounds = " ".join(map(str, self.rounds)) or "none"
+        control = f" --control {self.control}" if self.control else ""
+        return f"--seed {self.seed} --features {names_of(self.features)} --faults {rounds}{control}"
+
+    @property
     def command(self) -> str:
-        """The command that repeats this draw."""
-        rounds = " ".join(map(str, self.rounds))
-        return f"./test chaos --swarm --seed {self.seed} --features {names_of(self.features)} --faults {rounds}"
+        return f"./test {'lockstep' if self.is_in_lockstep else 'chaos'} {self.arguments}"
 
     def without(self, feature: Feature) -> "Draw":
-        features = self.features - {feature} - {each for each, needed in NEEDS.items() if needed is feature}
+        features = frozenset(each for each in self.features if feature not in with_needs({each}))
         return replace(self, features=features, rounds=tuple(each.possible_with(features) for each in self.rounds))
 
 
@@ -188,17 +150,18 @@ class Wishes:
     #: If there are none, the seed draws `round_count` rounds.
     rounds: tuple[Round, ...] = ()
     round_count: int = 3
+    is_in_lockstep: bool = True
+    control: Control | None = None
+
+    def allows(self, fault: Fault) -> bool:
+        return fault not in self.excluded and (self.is_in_lockstep or fault not in ONLY_IN_LOCKSTEP)
 
 
 def draw(seed: int, wishes: Wishes) -> Draw:
     features = _features(random.Random(f"features {seed}"), wishes)
     rounds = wishes.rounds or _rounds(random.Random(f"faults {seed}"), features, wishes)
-    sizes = _sizes(random.Random(f"sizes {seed}"))
-    return Draw(seed, features, sizes, tuple(each.possible_with(features) for each in rounds))
-
-
-def is_possible(fault: Fault, features: frozenset[Feature]) -> bool:
-    return fault not in NEEDS or NEEDS[fault] in features
+    rounds = tuple(each.possible_with(features) for each in rounds)
+    return Draw(seed, features, _sizes(random.Random(f"sizes {seed}")), rounds, wishes.is_in_lockstep, wishes.control)
 
 
 def names_of(features: frozenset[Feature]) -> str:
@@ -206,9 +169,14 @@ def names_of(features: frozenset[Feature]) -> str:
 
 
 def _features(chance: random.Random, wishes: Wishes) -> frozenset[Feature]:
-    drawn = {feature for feature in Feature if chance.random() < 0.5} - ON_REQUEST
-    needed = {feature for each, feature in NEEDS.items() if each in wishes.required}
-    return frozenset(each for each in Feature if each in drawn | needed | wishes.required) - wishes.excluded
+    """Adds each drawn feature with those that it needs, unless that would contradict a wish or an earlier feature."""
+    drawn = [feature for feature in Feature if chance.random() < FEATURE_SHARES.get(feature, 0.5)]
+    features = with_needs(wishes.required)
+    for feature in drawn:
+        more = features | with_needs({feature})
+        if more.isdisjoint(wishes.excluded) and all(is_possible(each, more) for each in more | wishes.required):
+            features = more
+    return features
 
 
 def _sizes(chance: random.Random) -> Sizes:
@@ -218,7 +186,6 @@ def _sizes(chance: random.Random) -> Sizes:
         spool_bytes=chance.choice([2 * MB, 8 * MB, AMPLE_SPOOL_BYTES, AMPLE_SPOOL_BYTES]),
         upload_milliseconds=chance.choice([200, 1000]),
         eviction_policy=chance.choice(["allkeys-lru", "allkeys-lfu", "allkeys-random"]),
-        fsync_policy=chance.choice(["everysec", "always"]),
         worker_count=chance.choice([2, 4]),
     )
 
@@ -227,9 +194,8 @@ def _rounds(chance: random.Random, features: frozenset[Feature], wishes: Wishes)
     """Each fault comes once before any comes again. The required ones come first, and add rounds if they must."""
 
     def deck(faults: tuple[Fault, ...]) -> list[Fault]:
-        offered = [each for each in faults if each not in ON_REQUEST - wishes.required]
-        shuffled = chance.sample(offered, len(offered))
-        allowed = [each for each in shuffled if each not in wishes.excluded and is_possible(each, features)]
+        shuffled = chance.sample(faults, len(faults))
+        allowed = [each for each in shuffled if wishes.allows(each) and is_possible(each, features)]
         return sorted(allowed, key=lambda fault: fault not in wishes.required)
 
     def take(cards: list[Fault]) -> Fault | None:
@@ -241,8 +207,11 @@ def _rounds(chance: random.Random, features: frozenset[Feature], wishes: Wishes)
     rounds: list[Round] = []
     while len(rounds) < wishes.round_count or due:
         operation = take(operations)
-        rounds.append(Round(operation, None if operation in WITHOUT_DISRUPTION else take(disruptions)))
-        due -= set(rounds[-1].faults)
+        first = Round(operation, None if operation in WITHOUT_DISRUPTION else take(disruptions))
+        aims = [each for each in deck(SECOND_FAULTS) if each in first.possible_aims]
+        has_second = aims and (chance.random() < SECOND_FAULT_SHARE or aims[0] in wishes.required)
+        rounds.append(replace(first, second=aims[0] if has_second else None))
+        due -= set(first.faults)
         if due and WITHOUT_DISRUPTION.issuperset(operations) and due.isdisjoint(operations):
             operations = []
     return tuple(rounds)

@@ -21,6 +21,20 @@ class Check(StrEnum):
     MEMORY = "memory"
     TRACKING = "tracking"
     STANDBY = "standby"
+    #: The recorded requests of the features `lists`, `transactions`, `messages` and `search`.
+    HISTORY = "history"
+    #: Healthy shards take writes, and a shard gets over a sick primary.
+    PROGRESS = "progress"
+    #: No other node passes for a member, and each key is on the shard that owns its slot.
+    OWNER = "owner"
+    #: Two sides take writes only in the window that the manual states, and lose only the announced ones.
+    REGIONS = "regions"
+    FEED = "feed"
+    #: Clients that have left leave no trace.
+    CLIENTS = "clients"
+    DEFINITIONS = "definitions"
+    #: A run in lockstep takes the same course each time, and no thread keeps its turn.
+    REPETITION = "repetition"
 
 
 @dataclass(frozen=True)

@@ -7,27 +7,67 @@ delete it together with the fault.
 import re
 from dataclasses import dataclass
 
-from swarm.draw import Fault, Feature, Round
+from swarm.catalog import Fault, Feature
+from swarm.draw import Round
 from swarm.findings import Check, Finding
 
 
 @dataclass(frozen=True)
 class KnownFault:
     summary: str
-    #: The arguments of `./test chaos --swarm` that show it.
-    arguments: str
-    features: frozenset[Feature]
-    fault: Fault
+    #: The round must have all of these.
+    faults: frozenset[Fault]
     #: For each check that fails, a pattern for the whole symptom.
     symptoms: dict[Check, str]
+    features: frozenset[Feature] = frozenset()
 
     def explains(self, finding: Finding, features: frozenset[Feature], during: Round) -> bool:
         pattern = self.symptoms.get(finding.check)
         fits = pattern is not None and re.fullmatch(pattern, finding.symptom, re.DOTALL) is not None
-        return fits and self.features <= features and self.fault in during.faults
+        return fits and self.features <= features and self.faults.issubset(during.faults)
 
 
-KNOWN_FAULTS: tuple[KnownFault, ...] = ()
+def _known(summary: str, faults: str, features: str = "", **symptoms: str) -> KnownFault:
+    patterns = {Check(name): pattern for name, pattern in symptoms.items()}
+    return KnownFault(
+        summary, frozenset(map(Fault, faults.split())), patterns, frozenset(map(Feature, features.split()))
+    )
+
+
+KNOWN_FAULTS = (
+    # Sick nodes
+    _known(
+        "A primary with a full disk keeps its role.",
+        "full-disk",
+        progress=r"after 30 s, a\d+ still stops its shard with a full disk",
+    ),
+    _known(
+        "A primary with a hung disk keeps its role.",
+        "hung-disk",
+        progress=r"after 30 s, a\d+ still stops its shard with a hung disk",
+    ),
+    _known(
+        "A primary that runs only now and then keeps its role.",
+        "limp",
+        progress=r"after 30 s, a\d+ still stops its shard with a process that runs only now and then",
+    ),
+    _known(
+        "A voter with a hung disk sends no heartbeats, so the failure of one more primary stops all shards.",
+        "hung-disk elsewhere",
+        progress=r"the healthy shard of a\d+ has taken no write for [\d.]+ s",
+    ),
+    # Recovery
+    _known(
+        "The loss is not noticed if all nodes of a shard restart without their data files.",
+        "lose-data",
+        recovery="a shard has restarted without its data, and the recovery has not brought them back",
+    ),
+    _known(
+        "A recovered cluster accepts revoked passwords.",
+        "lose-cluster",
+        definitions=r"a\d+ has other rules for the users metrics",
+    ),
+)
 
 
 def explanation(finding: Finding, features: frozenset[Feature], during: Round) -> KnownFault | None:

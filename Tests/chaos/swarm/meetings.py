@@ -2,7 +2,8 @@
 
 from collections import Counter
 
-from swarm.draw import Fault, Feature, Round
+from swarm.catalog import Fault, Feature
+from swarm.draw import Round
 
 
 class Meetings:

@@ -1,62 +1,45 @@
 """The cluster of one run, and the ways to reach it while some of its nodes fail."""
 
 import contextlib
-import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
-from functools import partial
-from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-from fleet import Fleet, FleetLayout
-from history import wall_clock
-from servers import Unsettled, Violation
-from settings import Settings
+from fleet import Fleet, retry
+from layout import Layout
+from servers import Server, Unsettled, Violation
+from settings import NODE_TIMEOUT_SECONDS, PATIENCE_SECONDS
 from swarm.deployment import Deployment
 from swarm.draw import Draw
-from swarm.node import Node
 from wire import Closed, Error, Wire
+from worlds.world import World
 
-#: The limit of each wait. Only a failing run reaches it, so it is long enough for a very busy machine.
-PATIENCE_SECONDS = 120
-#: With the default, a round with a failover would take half a minute.
-NODE_TIMEOUT_SECONDS = 3
 #: Short pipelines need little memory on the server.
 BATCH_SIZE = 32
-STANDBY_SHARD_COUNT = 2
-STANDBY_GROUP = 2
 
 Words = Sequence[object]
-Result = TypeVar("Result")
 
 
 class Site:
-    """With a `source`, the cluster is its standby, and shares its schedule."""
+    """With a `source`, the cluster is its standby."""
 
-    def __init__(self, folder: Path, draw: Draw, source: "Site | None" = None) -> None:
-        self.folder: Path = folder
+    def __init__(self, world: World, draw: Draw, source: "Site | None" = None) -> None:
+        self.world = world
         self.draw = draw
-        self._schedule = (source.folder if source else folder) / "schedule.txt"
-        # The fleet needs only the shape of the cluster. Its nodes take their options from the deployment.
-        shape = Settings(draw.seed, 2, 1, "off", quorum=1, rate=0, recovery_seconds=PATIENCE_SECONDS)
-        if source:
-            shape = replace(shape, shard_count=STANDBY_SHARD_COUNT, group=STANDBY_GROUP)
-        #: The number of shards with which the cluster forms.
-        self.shard_count = shape.shard_count
-        self.deployment: Deployment = Deployment(folder, draw, shape, source.deployment if source else None)
-        self.fleet = Fleet(folder, shape, partial(Node, self.deployment))
-        self.nodes = [node for node in self.fleet.nodes if isinstance(node, Node)]
+        self.deployment: Deployment = Deployment(world, draw, source.deployment if source else None)
+        self.folder = self.deployment.folder
+        self.tool = self.deployment.tool
+        self.shape = self.deployment.shape
+        self.fleet = Fleet(self.deployment, self.shape)
+        self.nodes = self.fleet.nodes
         #: Whether a small write has got an OOM error. The check of the round resets it.
         self.has_seen_oom = False
 
     @property
-    def running(self) -> list[Node]:
-        return [node for node in self.nodes if node.is_running]
+    def running(self) -> list[Server]:
+        return self.fleet.running
 
     def note(self, text: str) -> None:
-        """Adds a line to the schedule, which also shows where a running test is."""
-        with self._schedule.open("a") as schedule:
-            print(wall_clock(time.monotonic()), text, file=schedule)
+        self.world.note(text)
 
     def note_oom(self, client: str) -> None:
         if not self.has_seen_oom:
@@ -71,20 +54,16 @@ class Site:
     def shorten_node_timeout(self) -> None:
         self.send([("CONFIG", "SET", "cluster-node-timeout", 1000 * NODE_TIMEOUT_SECONDS)])
 
-    def shut_down(self) -> None:
-        self.fleet.save_views()
-        self.fleet.shut_down()
-
-    def wait_for_health(self) -> FleetLayout:
+    def wait_for_health(self) -> Layout:
         return self.fleet.wait_until(self.fleet.healthy_layout)
 
     @contextlib.contextmanager
     def gateway(self, user: str = "admin") -> Iterator[Wire]:
-        """Connects to the first running node that accepts clients. Raises Unsettled if the connection fails."""
-        for node in self.running:
+        """Connects to the first strict node that accepts clients. Raises Unsettled if the connection fails."""
+        for node in filter(lambda node: node.is_strict, self.running):
             try:
                 wire = node.connect_to_gateway(PATIENCE_SECONDS, user)
-            except (OSError, Closed):
+            except OSError:
                 continue
             with talking_to(node), wire:
                 yield wire
@@ -144,15 +123,3 @@ def ask(wire: Wire, commands: Sequence[Words], batch_size: int = BATCH_SIZE) -> 
             if isinstance(reply, Error):
                 raise Unsettled(f"{list(words[:2])!s:.120} gets the reply {reply}")
     return replies
-
-
-def retry(attempt: Callable[[], Result]) -> Result:
-    """Repeats `attempt` while it raises Unsettled. Unlike `Fleet.wait_until`, it lets another thread end nodes."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while True:
-        try:
-            return attempt()
-        except Unsettled as reason:
-            if time.monotonic() > deadline:
-                raise Unsettled(f"after {PATIENCE_SECONDS} s, {reason}") from reason
-        time.sleep(0.15)

@@ -3,19 +3,21 @@
 import contextlib
 import json
 import shutil
-import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
-from archive_check import run_tool
-from servers import COMMAND, Server, Unsettled, Violation
-from swarm.draw import Feature
-from swarm.site import PATIENCE_SECONDS, Site, ask, retry, talking_to
+from fleet import retry
+from servers import Server, Unsettled, Violation
+from settings import PATIENCE_SECONDS
+from swarm.catalog import Feature
+from swarm.site import Site, ask, talking_to
 from wire import Wire
+from worlds.world import LOG
 
-ADDRESS = ("127.0.0.1", 6000)
+#: The port of the single server in each folder.
+PORTS = {"restarted": 6000, "restored": 6001, "consumer": 6002}
 #: While one of these fields of INFO is not 0, the append-only files lack changes, or are being replaced.
 BUSY_FIELDS = ("aof_buffer_length", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
 
@@ -29,20 +31,16 @@ def restarted(site: Site, node: Server) -> Iterator[Wire]:
     else:
         node.call("SAVE")
         shutil.copy(node.folder / "dump.rdb", folder)
-    with _single_server(folder, site.deployment.storage_options()) as wire:
+    with _single_server(site, folder, site.deployment.storage_options()) as wire:
         yield wire
 
 
 @contextlib.contextmanager
-def restored(site: Site, backup: Path, *options: str) -> Iterator[Wire]:
+def restored(site: Site, backup: Path, *options: str, name: str = "restored") -> Iterator[Wire]:
     """Restores a backup into an empty server."""
-    with empty_server(site, "restored") as wire:
-        run_tool("cluster", "restore", backup, "--node", ADDRESS[1], "--no-verify", "--yes", *options)
+    with _single_server(site, _empty_folder(site, name), []) as wire:
+        site.tool.run("cluster", "restore", backup, "--node", PORTS[name], "--no-verify", "--yes", *options)
         yield wire
-
-
-def empty_server(site: Site, name: str) -> contextlib.AbstractContextManager[Wire]:
-    return _single_server(_empty_folder(site, name), [])
 
 
 def back_up(site: Site) -> Path:
@@ -54,7 +52,9 @@ def back_up(site: Site) -> Path:
 def extract(site: Site, moment: float | None = None) -> Path:
     """Writes a backup of this time of the archive, or of its latest."""
     folder = _empty_folder(site, "extracted")
-    run_tool("archive", "extract", site.deployment.archive_url, folder, "--to", f"{moment:.3f}" if moment else "latest")
+    site.tool.run(
+        "archive", "extract", site.deployment.archive_url, folder, "--to", f"{moment:.3f}" if moment else "latest"
+    )
     return folder
 
 
@@ -64,7 +64,7 @@ def wait_for_archive(site: Site) -> list[tuple[float, float]]:
 
     def windows() -> list[tuple[float, float]]:
         try:
-            listed = json.loads(run_tool("archive", "list", site.deployment.archive_url, "--json"))["windows"]
+            listed = json.loads(site.tool.run("archive", "list", site.deployment.archive_url, "--json"))["windows"]
         except Violation as error:
             raise Unsettled(str(error)) from error
         found = [(each["from"] / 1000, each["to"] / 1000) for each in listed]
@@ -99,22 +99,22 @@ def _empty_folder(site: Site, name: str) -> Path:
 
 
 @contextlib.contextmanager
-def _single_server(folder: Path, options: Sequence[str]) -> Iterator[Wire]:
+def _single_server(site: Site, folder: Path, options: Sequence[str]) -> Iterator[Wire]:
     """Raises Violation if the server cannot load the files in `folder`."""
-    log = folder / "output.log"
-    words = ["setpriv", "--pdeathsig", "KILL", *COMMAND, "--bind", ADDRESS[0], "--port", str(ADDRESS[1]), *options]
+    address = ("127.0.0.1", PORTS[folder.name])
+    words = ["--bind", address[0], "--port", str(address[1]), *options]
     words += ["--dir", str(folder), "--save", "", "--enable-debug-command", "yes"]
+    server = site.world.start_server(folder.name, words, folder)
 
     def require_loaded() -> None:
-        if server.poll() is not None:
-            raise Violation(f"the server has ended with the code {server.returncode}: {log.read_text()[-400:]}")
-        with talking_to("the server"), Wire(ADDRESS, PATIENCE_SECONDS) as wire:
+        if (code := server.wait(0.02)) is not None:
+            raise Violation(f"the server has ended with the code {code}: {(folder / LOG).read_text()[-400:]}")
+        with talking_to("the server"), Wire(address, PATIENCE_SECONDS) as wire:
             ask(wire, [("DBSIZE",)])
 
-    with log.open("wb") as output, subprocess.Popen(words, stdout=output, stderr=output) as server:
-        try:
-            retry(require_loaded)
-            with talking_to("the server"), Wire(ADDRESS, PATIENCE_SECONDS) as wire:
-                yield wire
-        finally:
-            server.kill()
+    try:
+        retry(require_loaded)
+        with talking_to("the server"), Wire(address, PATIENCE_SECONDS) as wire:
+            yield wire
+    finally:
+        server.kill()

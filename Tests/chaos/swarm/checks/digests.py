@@ -3,12 +3,12 @@
 import re
 from collections.abc import Iterator
 
-from cluster import require_synchronized
-from fleet import FleetLayout, Shard
+from layout import Layout, Shard, require_synchronized
 from servers import Server, Unsettled
+from settings import PATIENCE_SECONDS
 from swarm.clients import ballast, tokens
 from swarm.ledger import Key
-from swarm.site import PATIENCE_SECONDS, Site, Words, ask, talking_to
+from swarm.site import Site, Words, ask, talking_to
 from wire import Wire
 
 #: The digest of the value, and the time of the expiry.
@@ -80,7 +80,7 @@ def postpone_expiries(site: Site) -> None:
 class Original:
     """The data of the primaries at rest. Reading them raises Unsettled while the cluster changes."""
 
-    def __init__(self, layout: FleetLayout) -> None:
+    def __init__(self, layout: Layout) -> None:
         self.layout = layout
         self._totals = {shard: total_digest(shard.primary) for shard in layout.shards}
         self.shards = {shard: digests_of(shard.primary) for shard in layout.shards}

@@ -2,20 +2,23 @@
 
 import random
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 
+from fleet import retry
+from layout import slot_of
 from servers import Unsettled, Violation
+from swarm.catalog import Feature
 from swarm.checks import copies
 from swarm.checks.digests import Digests, Original, difference, postpone_expiries, read_digests
 from swarm.clients import ballast, tokens
 from swarm.clients.cache import Cache
 from swarm.clients.documents import index_differences, require_indexed
-from swarm.draw import AMPLE_SPOOL_BYTES, Feature
+from swarm.draw import AMPLE_SPOOL_BYTES
 from swarm.findings import Check, Finding
 from swarm.ledger import Ledger
-from swarm.site import Site, retry
+from swarm.site import Site
 from swarm.standby.follower import Follower
 from wire import Wire
 
@@ -34,6 +37,7 @@ class Expectation:
     #: The Unix times between which the clients have run with the faults.
     span: tuple[float, float]
     follower: Follower | None
+    further_checks: Sequence[tuple[Check, Callable[[], Iterable[str]]]]
 
 
 def ballast_in(digests: Digests) -> Digests:
@@ -55,6 +59,7 @@ class Inspection:
     def findings(self) -> list[Finding]:
         checks: list[tuple[Check, Feature | None, Callable[[], Iterable[str]]]] = [
             (Check.WRITES, None, self._writes),
+            (Check.OWNER, None, self._owners),
             (Check.REPLICAS, None, self._replicas),
             (Check.INDEX, Feature.SEARCH, self._indexes),
             (Check.TRACKING, Feature.TRACKING, self._cache),
@@ -63,6 +68,7 @@ class Inspection:
             (Check.ARCHIVE, Feature.ARCHIVE, self._archive),
             (Check.PAST, Feature.ARCHIVE, self._past),
             (Check.STANDBY, Feature.STANDBY, self._standby),
+            *((check, None, symptoms) for check, symptoms in self._expected.further_checks),
         ]
         findings: list[Finding] = []
         for check, feature, symptoms in checks:
@@ -84,6 +90,15 @@ class Inspection:
             expected = {key: digest for key, digest in expected.items() if key in found}
         if text := difference(expected, found):
             yield f"the ballast {text}"
+
+    def _owners(self) -> Iterator[str]:
+        """Looks at database 0, whose keys are always in the slots of their names."""
+        owner = self.original.layout.owner
+        for shard, digests in self.original.shards.items():
+            if foreign := [
+                key for key in digests if not key.database and owner(slot_of(key.name)) is not shard.primary
+            ]:
+                yield f"{shard.primary} has keys of slots that it does not own: {foreign[:5]}"
 
     def _replicas(self) -> Iterator[str]:
         for shard in self.original.layout.shards:

@@ -4,9 +4,10 @@ import contextlib
 from collections.abc import Iterable, Iterator
 from functools import partial
 
+from fleet import retry
 from servers import Server, Unsettled
 from swarm.draw import MB
-from swarm.site import Site, retry
+from swarm.site import Site
 
 #: `./bench cold` gives a peak of 158 MiB beyond an empty server for a `maxmemory` of 128 MiB. That excess is
 #: buffers, which are no smaller with less memory. So it counts as a size, and not as a ratio.
@@ -43,6 +44,8 @@ class MemoryWatch:
 
     def excesses(self) -> Iterator[str]:
         """Looks at the peaks since the last call."""
+        if not self._empty_bytes:  # Lockstep does not know the resident memory.
+            return
         bound = self._site.draw.memory_bytes + EXCESS_BYTES + READ_FACTOR * self._read_bytes
         peaks = {node: node.take_peak_bytes() - self._empty_bytes for node in self._site.nodes}
         node = max(peaks, key=peaks.__getitem__)

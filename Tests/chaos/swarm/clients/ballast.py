@@ -5,8 +5,9 @@ from collections.abc import Iterable
 from functools import cache
 
 from settings import SHARD_COUNT
+from swarm.catalog import Feature
 from swarm.clients.client import Client
-from swarm.draw import BASE_BYTES, KB, Draw, Feature
+from swarm.draw import BASE_BYTES, KB, Draw
 from swarm.findings import Check
 from swarm.site import Site, Words
 from wire import Error, Wire
@@ -20,8 +21,8 @@ SIZES = (40, 200, 2 * KB, 8 * KB, 30 * KB, 30 * KB, 70 * KB)
 
 def bytes_per_shard(draw: Draw) -> int:
     """The ballast takes less than half of the room. With a tier, it exceeds the free memory."""
-    memory_bytes = draw.sizes.memory_bytes
-    return memory_bytes if Feature.TIER in draw else (memory_bytes - BASE_BYTES) // 4
+    room_bytes = draw.sizes.memory_bytes - BASE_BYTES
+    return room_bytes * 5 // 4 if Feature.TIER in draw else room_bytes // 8
 
 
 def name_of(number: int) -> str:

@@ -1,16 +1,21 @@
-"""Runs each client in a thread, with a connection to the gateway of a random node."""
+"""Runs each client in a thread, with a connection to the gateway of a random strict node."""
 
 import abc
 import contextlib
 import random
 import threading
+import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+from servers import Server
+from settings import PATIENCE_SECONDS
 from swarm.findings import Check, Finding
-from swarm.node import Node
-from swarm.site import PATIENCE_SECONDS, Site
+from swarm.site import Site
 from wire import Closed, Wire
+
+#: Later, the clients slow down. So a round that waits for long costs little, and fills no node.
+BUSY_SECONDS = 20
 
 
 class Client(abc.ABC):
@@ -25,12 +30,13 @@ class Client(abc.ABC):
         self._chance = random.Random(f"{name} {site.draw.seed}")
         self._wire: Wire | None = None
         #: The node of the present or the last connection.
-        self._node: Node | None = None
+        self._node: Server | None = None
         self._findings: list[Finding] = []
 
     def run(self, stop: threading.Event) -> None:
         """Takes steps until `stop` is set. The last step ends with its reply, and the connection stays open."""
-        while not stop.wait(self.pause_seconds):
+        tiring = time.monotonic() + BUSY_SECONDS
+        while not stop.wait(self.pause_seconds * (1 if time.monotonic() < tiring else 10)):
             try:
                 self._wire = self._wire or self._connect()
                 self._step(self._wire)
@@ -57,7 +63,9 @@ class Client(abc.ABC):
         """Sends a few commands, and reads their replies."""
 
     def _connect(self) -> Wire:
-        self._node = self._chance.choice(self._site.running)
+        if not (nodes := [node for node in self._site.running if node.is_strict]):
+            raise ConnectionError("no node runs")
+        self._node = self._chance.choice(nodes)
         return self._node.connect_to_gateway(PATIENCE_SECONDS)
 
     def _report(self, check: Check, symptom: str) -> None:

@@ -5,9 +5,9 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from servers import Unsettled
+from swarm.catalog import Feature
 from swarm.clients.client import Client
 from swarm.clients.forms import Form
-from swarm.draw import Feature
 from swarm.site import Site, Words, ask
 from wire import Wire
 

@@ -4,7 +4,8 @@ import random
 from collections.abc import Sequence
 from enum import Enum, auto
 
-from swarm.draw import Draw, Feature
+from swarm.catalog import Feature
+from swarm.draw import Draw
 from swarm.site import Words
 
 #: Runs the commands in its arguments, each of which follows its number of words. It declares no keys.

@@ -12,10 +12,10 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from servers import Server
 from swarm.clients import tokens
 from swarm.clients.client import Client
 from swarm.ledger import Key, Ledger, Outcome, Write
-from swarm.node import Node
 from swarm.order import Disorder, Excuses, Pipeline, Step, View, disorders
 from swarm.site import Site, Words
 from wire import Closed, Error, Wire, command
@@ -81,7 +81,7 @@ class PipelineWriter(Client):
         self._names = (f"{name}-{number}" for number in itertools.count())
         self._kept: deque[Pipeline] = deque()
 
-    def send_and_kill(self, node: Node, kill: Callable[[], None]) -> None:
+    def send_and_kill(self, node: Server, kill: Callable[[], None]) -> None:
         """Calls `kill` once, if possible while `node` works on a pipeline."""
         is_killed = False
 
@@ -107,7 +107,7 @@ class PipelineWriter(Client):
             if is_read and not any(disorders(oldest, Excuses())):
                 wire.call(*_retire(oldest))
 
-    def _send(self, wire: Wire, node: Node, interrupt: Callable[[Pipeline], None] | None) -> Pipeline:
+    def _send(self, wire: Wire, node: Server, interrupt: Callable[[Pipeline], None] | None) -> Pipeline:
         name = next(self._names)
         pipeline = Pipeline(name, node.name, self._steps(name))
         request, sent = b"".join(command(*_words(step)) for step in pipeline.steps), time.time()

@@ -9,9 +9,10 @@ from typing import Any
 
 from grammar import Calls, read_commands
 from module_commands import Commands
+from swarm.catalog import Feature
 from swarm.clients.client import Client
 from swarm.clients.forms import Form
-from swarm.draw import KB, Feature
+from swarm.draw import KB
 from swarm.site import Site, Words
 from values import fillings
 from wire import Wire

@@ -5,9 +5,10 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from swarm.catalog import Feature
 from swarm.clients.client import Client
 from swarm.clients.forms import Form
-from swarm.draw import Draw, Feature
+from swarm.draw import Draw
 from swarm.ledger import QUEUE_SLOTS, Key, Ledger, Outcome, Write
 from swarm.site import Site, Words, ask
 from wire import Error, Wire
@@ -16,7 +17,7 @@ PREFIX = "ledger:"
 TYPES = ("string", "list", "set", "hash", "zset")
 KEYS_PER_TYPE = 12
 #: After these errors, nothing has changed (docs/gateway.md).
-REFUSALS = ("OOM", "EXECABORT", "NOREPLICAS", "LOADING", "CLUSTERDOWN The command has not run")
+REFUSALS = ("OOM", "EXECABORT", "NOREPLICAS", "MISCONF", "LOADING", "CLUSTERDOWN The command has not run")
 
 
 def databases_of(draw: Draw) -> list[int]:

@@ -1,73 +1,79 @@
-"""The failures of machines, networks and disks. Each has ended when its function returns.
+"""Chooses the victim of each disruption, and has those that hit several nodes or the store.
 
-A disruption takes at most one node away, which the write quorum covers. A shard that hangs keeps all its data.
+A disruption destroys the data of at most one node, which the write quorum covers. It has ended when it returns.
 """
 
 import contextlib
-import signal
 import time
 from collections.abc import Callable
 from functools import partial
 
-from servers import Unsettled
-from swarm.draw import Fault
+from fleet import retry
+from layout import row_of
+from servers import Server, Unsettled
+from settings import NODE_TIMEOUT_SECONDS
+from swarm.catalog import Fault, Feature
+from swarm.faults import blows, files, sickness
+from swarm.faults.blows import Blow, holding, last, strike
 from swarm.faults.scene import Scene
-from swarm.node import Node
-from swarm.site import NODE_TIMEOUT_SECONDS, PATIENCE_SECONDS, retry
 
-SLOW_DISK_SECONDS = 5
-
-
-def kill(scene: Scene) -> None:
-    node = _victim(scene, "kill")
-    scene.last_writer.send_and_kill(node, node.kill)
-    _last(scene)
-    node.start()
-
-
-def restart(scene: Scene) -> None:
-    node = _victim(scene, "send SIGTERM to")
-    node.terminate(PATIENCE_SECONDS)
-    node.start()
-
-
-def wipe(scene: Scene) -> None:
-    """An empty node takes the address of a dead one."""
-    node = _victim(scene, "kill, and delete the files of")
-    scene.last_writer.send_and_kill(node, node.kill)
-    scene.site.fleet.replace_folder(node, None)
-    _last(scene)
-    node.start()
-
-
-def stop(scene: Scene) -> None:
-    node = _victim(scene, "stop")
-    node.send_signal(signal.SIGSTOP)
-    _last(scene)
-    node.send_signal(signal.SIGCONT)
+#: Longer than the time after which shards ask for a missing decision of a transaction.
+LONG_REFUSAL_SECONDS = 1.8
 
 
 def hang(scene: Scene) -> None:
     """All nodes of the shard stand still, so that no failover helps those who wait for it."""
-    nodes = [node for node in scene.site.running if node in scene.shard.members]
-    scene.note(f"stop {nodes}")
-    scene.effects.failed_nodes.update(node.name for node in nodes)
-    for node in nodes:
-        node.send_signal(signal.SIGSTOP)
-    _last(scene)
-    for node in nodes:
-        node.send_signal(signal.SIGCONT)
+    with holding(scene, scene.shard.members) as nodes:
+        scene.note(f"stop {nodes}")
+        for node in nodes:
+            node.stop()
+        last(scene)
+        for node in nodes:
+            node.resume()
 
 
-def partition(scene: Scene) -> None:
-    """Cuts a node off from the other nodes, in one direction or both. Clients still reach it."""
-    node = _victim(scene, "cut off")
-    others = ", ".join(each.host for each in scene.site.nodes if each is not node)
-    directions = [f"ip saddr {node.host} ip daddr {{ {others} }}", f"ip saddr {{ {others} }} ip daddr {node.host}"]
-    matches = scene.chance.sample(directions, scene.chance.choice([1, 2, 2]))
-    scene.network.drop(matches)
-    _last(scene)
-    scene.network.deliver(matches)
+def kill_primaries(scene: Scene) -> None:
+    """Two or all primaries restart together, so no majority is left to elect a replica."""
+    with holding(scene, scene.chance.sample(scene.layout.primaries, scene.chance.choice([2, 2, 3]))) as nodes:
+        scene.note(f"kill {nodes}")
+        for node in nodes:
+            node.kill()
+        last(scene)
+        for node in nodes:
+            node.start()
+
+
+def blackout(scene: Scene) -> None:
+    """The shard or the whole cluster loses power, and the machines return one after the other."""
+    victims = scene.chance.choice([scene.shard.members, scene.site.running])
+    with holding(scene, scene.chance.sample(victims, len(victims))) as nodes, contextlib.ExitStack() as returns:
+        scene.note(f"cut the power of {nodes}")
+        for node in nodes:
+            returns.enter_context(blows.without_power(scene, node))
+            returns.callback(time.sleep, scene.log_uniform(0.01, 2))
+
+
+def minority(scene: Scene) -> None:
+    """A primary dies while another one stands still, until the replicas' last contact is too old for Redis's rule."""
+    fleet, dead, slow = scene.site.fleet, scene.shard.primary, scene.partner.primary
+    with holding(scene, [dead, slow]) as nodes:
+        if len(nodes) < 2:
+            return
+        # The limit is now one ping period and one node timeout.
+        settings = {"cluster-replica-validity-factor": 1, "repl-ping-replica-period": 1}
+        with fleet.configured(settings):
+            scene.note(f"stop {slow}, and kill {dead}")
+            slow.stop()
+            dead.kill()
+            time.sleep(2 * NODE_TIMEOUT_SECONDS)
+            slow.resume()
+            retry(partial(require_replaced, dead, slow))
+        dead.start()
+
+
+def require_replaced(primary: Server, witness: Server) -> None:
+    if row_of(primary.identifier, witness)[8:]:
+        raise Unsettled(f"{witness} says that the dead {primary} still has its slots")
 
 
 def resync(scene: Scene) -> None:
@@ -81,47 +87,62 @@ def resync(scene: Scene) -> None:
         primary.pipeline([*new_history, *(("CLIENT", "KILL", "TYPE", kind) for kind in ("replica", "master"))])
 
 
+def refuse(scene: Scene) -> None:
+    """The shard refuses writes for moments, which begin and end between the steps of transactions."""
+    draw, node = scene.site.draw, scene.shard.primary
+    name, value, usual = "min-replicas-to-write", 9, 0
+    if draw.features.isdisjoint({Feature.EVICTION, Feature.TIER}) and scene.chance.random() < 0.5:
+        name, value, usual = "maxmemory", 1, draw.memory_bytes
+        scene.effects.is_full = True
+    scene.note(f"{node} refuses writes by {name}")
+    with holding(scene, [node], silences=False) as nodes:
+        for seconds in [*(scene.chance.uniform(0, 0.1) for _ in range(6)), LONG_REFUSAL_SECONDS] if nodes else ():
+            retry(partial(node.call, "CONFIG", "SET", name, value))
+            time.sleep(seconds)
+            retry(partial(node.call, "CONFIG", "SET", name, usual))
+            time.sleep(0.05)
+
+
 def store_outage(scene: Scene) -> None:
     deployment = scene.site.deployment
     scene.note("the store is away")
     deployment.mount_store(False)
-    _last(scene)
+    last(scene)
     deployment.mount_store(True)
 
 
-def slow_disk(scene: Scene) -> None:
-    def delay(milliseconds: int) -> None:
-        scene.note(f"each access to the tiers of {list(scene.shard.members)} is delayed by {milliseconds} ms")
-        for node in scene.shard.members:
-            retry(partial(node.call, "CONFIG", "SET", "debug-tier-delay", milliseconds))
+def _on_victim(blow: Blow, silences: bool = True) -> Callable[[Scene], None]:
+    def disrupt(scene: Scene) -> None:
+        shard = scene.shard
+        strike(
+            scene, blow, scene.chance.choice([*[shard.primary] * 3, *shard.members, scene.partner.primary]), silences
+        )
 
-    delay(scene.chance.choice([50, 100]))
-    time.sleep(SLOW_DISK_SECONDS)
-    delay(0)
-
-
-def _victim(scene: Scene, action: str) -> Node:
-    node = scene.chance.choice([scene.shard.primary, scene.shard.primary, scene.chance.choice(scene.shard.replicas)])
-    assert isinstance(node, Node)
-    scene.note(f"{action} {node}")
-    scene.effects.failed_nodes.add(node.name)
-    return node
-
-
-def _last(scene: Scene) -> None:
-    """Waits for less than the node timeout, or for long enough that a failover begins."""
-    time.sleep(NODE_TIMEOUT_SECONDS * scene.chance.choice([0.03, 0.3, 1.5, 1.8]))
-    scene.note("the disruption ends")
+    return disrupt
 
 
 DISRUPTIONS: dict[Fault, Callable[[Scene], None]] = {
-    Fault.KILL: kill,
-    Fault.RESTART: restart,
-    Fault.WIPE: wipe,
-    Fault.STOP: stop,
-    Fault.PARTITION: partition,
-    Fault.RESYNC: resync,
-    Fault.STORE_OUTAGE: store_outage,
-    Fault.SLOW_DISK: slow_disk,
+    Fault.KILL: _on_victim(blows.kill),
+    Fault.RESTART: _on_victim(blows.restart),
+    Fault.WIPE: _on_victim(files.wipe),
+    Fault.LOSE_FILES: _on_victim(files.lose_files),
+    Fault.OLD_FILES: _on_victim(files.old_files),
+    Fault.CLONE: files.clone,
+    Fault.POWER_LOSS: _on_victim(blows.power_loss),
+    Fault.BLACKOUT: blackout,
+    Fault.KILL_PRIMARIES: kill_primaries,
+    Fault.MINORITY: minority,
+    Fault.STOP: _on_victim(blows.stop),
     Fault.HANG: hang,
+    Fault.LIMP: _on_victim(sickness.limp),
+    Fault.SLOW_NODE: _on_victim(blows.slow_node),
+    Fault.WRONG_CLOCK: _on_victim(blows.wrong_clock, silences=False),
+    Fault.PARTITION: _on_victim(blows.partition),
+    Fault.DELAY: _on_victim(blows.delay),
+    Fault.RESYNC: resync,
+    Fault.REFUSE: refuse,
+    Fault.STORE_OUTAGE: store_outage,
+    Fault.SLOW_DISK: _on_victim(sickness.slow_disk, silences=False),
+    Fault.HUNG_DISK: _on_victim(sickness.hung_disk, silences=False),
+    Fault.FULL_DISK: _on_victim(sickness.full_disk, silences=False),
 }

@@ -5,18 +5,20 @@ import shutil
 from collections.abc import Callable
 from functools import partial
 
-from cluster import require_synchronized
+from fleet import retry
+from layout import require_synchronized
 from servers import Unsettled
+from swarm.catalog import Fault, Feature
 from swarm.checks.copies import back_up
 from swarm.checks.memory import excesses_of_used_memory
 from swarm.clients import ballast, documents
 from swarm.clients.random_commands import SCRATCH_DATABASE
 from swarm.deployment import HIDDEN_FLUSHDB
-from swarm.draw import BASE_BYTES, KB, MB, Fault, Feature
-from swarm.faults import disasters, placement, scripts, topology
+from swarm.draw import BASE_BYTES, KB, MB
+from swarm.faults import consumers, disasters, leaving, members, placement, regions, scripts, topology
 from swarm.faults.scene import Scene
-from swarm.findings import Check, Finding
-from swarm.site import Words, retry
+from swarm.findings import Check
+from swarm.site import Words
 from wire import Error
 
 LARGE_VALUE_BYTES = 50 * KB
@@ -46,7 +48,7 @@ def large_read(scene: Scene) -> None:
     [replies] = site.send([("MGET", *values)])
     # The checks after the round report evicted keys.
     if any(reply and reply != value for value, reply in zip(values.values(), replies, strict=True)):
-        scene.effects.findings.append(Finding(Check.WRITES, "a large MGET has returned other bytes"))
+        scene.report(Check.WRITES, "a large MGET has returned other bytes")
     site.send([("DEL", name) for name in values])
 
 
@@ -73,6 +75,7 @@ def fill(scene: Scene) -> None:
                     return True
         return False
 
+    scene.effects.is_full = True
     scene.note(f"fill the shard of {scene.shard.primary}")
     scene.cue()
     while len(names) * FILLER_BYTES < 4 * room_bytes and retry(takes_more):
@@ -81,12 +84,12 @@ def fill(scene: Scene) -> None:
     scene.note(f"it is full with {held_bytes // MB} of {room_bytes // MB} MB")
     if held_bytes < room_bytes / 2:
         symptom = f"a shard is full with {held_bytes // MB} MB, and has room for {room_bytes // MB} MB"
-        scene.effects.findings.append(Finding(Check.ROOM, symptom))
+        scene.report(Check.ROOM, symptom)
     scene.chance.shuffle(names)  # In their order, the removals would free whole segments of the tier.
     for start in range(0, len(names) // 2, 8 * FILLERS_PER_BATCH):
         site.send([("HDEL", name, "draft") for name in names[start : start + 8 * FILLERS_PER_BATCH]])
         if excess := next(excesses_of_used_memory(site, scene.shard.members), None):
-            scene.effects.findings.append(Finding(Check.MEMORY, f"after HDEL, {excess}"))
+            scene.report(Check.MEMORY, f"after HDEL, {excess}")
             break
     site.send([("DEL", name) for name in names])
 
@@ -139,9 +142,12 @@ OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.FAILOVER: topology.failover,
     Fault.MOVE_SLOTS: topology.move_slots,
     Fault.MOVE_KEYS: topology.move_keys,
+    Fault.OVERFILL: topology.overfill,
     Fault.REPLACE_NODE: topology.replace_node,
     Fault.ADD_SHARD: topology.add_shard,
     Fault.REMOVE_SHARD: topology.remove_shard,
+    Fault.RENEW_SHARD: members.renew_shard,
+    Fault.FORGET: members.forget,
     Fault.SAVE: save,
     Fault.LARGE_READ: large_read,
     Fault.FILL: fill,
@@ -152,6 +158,13 @@ OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.SCRIPT_BURST: scripts.burst,
     Fault.LONG_SCRIPTS: scripts.long_scripts,
     Fault.PLACE: placement.place,
+    Fault.LEAVE: leaving.leave,
+    Fault.CONSUME: consumers.consume,
     Fault.LOSE_SHARD: disasters.lose_shard,
     Fault.LOSE_MAJORITY: disasters.lose_majority,
+    Fault.LOSE_DATA: disasters.lose_data,
+    Fault.LOSE_CLUSTER: disasters.lose_cluster,
+    Fault.SWITCH: regions.switch,
+    Fault.PROMOTE: regions.promote,
+    Fault.LOSE_STANDBY: regions.lose_standby,
 }

@@ -4,12 +4,13 @@ import contextlib
 import itertools
 import time
 
+from fleet import retry
 from servers import Unsettled
 from swarm.clients.client import Client, running
 from swarm.deployment import QUEUE_DATABASES
 from swarm.faults.scene import Scene
 from swarm.findings import Check
-from swarm.site import Site, ask, retry
+from swarm.site import Site, ask
 from wire import Wire
 
 OTHER_RULE = "5 8-14"

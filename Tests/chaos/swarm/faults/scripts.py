@@ -6,13 +6,14 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+from servers import Server
+from settings import PATIENCE_SECONDS
 from swarm.clients.forms import Form
 from swarm.clients.tokens import adding, keys_in, outcome_of
 from swarm.faults.scene import Scene
-from swarm.findings import Check, Finding
+from swarm.findings import Check
 from swarm.ledger import Key, Outcome, Write
-from swarm.node import Node
-from swarm.site import PATIENCE_SECONDS, Words
+from swarm.site import Words
 from wire import Closed
 
 BURST_SIZE = 200
@@ -20,7 +21,7 @@ LONG_SCRIPT_COUNT = 6
 #: A long script adds and removes so many members before each of its writes to the ledger.
 DETOUR_COUNT = 4
 
-Script = Callable[[Node], Outcome]
+Script = Callable[[Server], Outcome]
 
 
 def burst(scene: Scene) -> None:
@@ -61,15 +62,15 @@ def _send_together(scene: Scene, scripts: Sequence[Script]) -> None:
         count = list(pool.map(lambda script: script(node), scripts)).count(Outcome.ACKNOWLEDGED)
     scene.note(f"{count} scripts were acknowledged")
     if not count and not scene.effects.failed_nodes:
-        scene.effects.findings.append(Finding(Check.RECOVERY, f"none of {len(scripts)} scripts has completed"))
+        scene.report(Check.RECOVERY, f"none of {len(scripts)} scripts has completed")
 
 
-def _send(scene: Scene, token: bytes, keys: Sequence[Key], calls: Sequence[Words], node: Node) -> Outcome:
+def _send(scene: Scene, token: bytes, keys: Sequence[Key], calls: Sequence[Words], node: Server) -> Outcome:
     outcome, sent = Outcome.UNKNOWN, time.time()
     with contextlib.suppress(OSError, Closed), node.connect_to_gateway(PATIENCE_SECONDS) as wire:
         try:
             outcome = outcome_of(wire.pipeline(Form.SCRIPT.wrap(calls))[0])
         except TimeoutError:
-            scene.effects.findings.append(Finding(Check.RECOVERY, f"a script got no reply in {PATIENCE_SECONDS} s"))
+            scene.report(Check.RECOVERY, f"a script got no reply in {PATIENCE_SECONDS} s")
     scene.ledger.add(Write(token, tuple(keys), outcome, sent, time.time()))
     return outcome

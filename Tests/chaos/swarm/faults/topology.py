@@ -8,49 +8,55 @@ import time
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
-from cluster import require_no_migration
-from fleet import FleetLayout
+from fleet import retry
+from layout import Layout, require_no_migration, slot_of
 from servers import Server, Unsettled, Violation
-from settings import PORT, SHARD_COUNT
+from settings import PATIENCE_SECONDS, PORT, SHARD_COUNT
+from swarm.catalog import Fault, Feature
 from swarm.clients.tokens import keys_in
-from swarm.draw import Fault, Feature, Round
+from swarm.draw import MB, Round
 from swarm.faults.scene import Scene
+from swarm.findings import Check
 from swarm.ledger import QUEUE_SLOTS
-from swarm.site import PATIENCE_SECONDS, Site, ask, retry, talking_to
-from workload import slot_of
+from swarm.site import Site, ask, talking_to
 
-SHARD_SIZE = 3
 DATABASE_COUNT = 16
 #: With these faults, the primary of the round's shard may pause for a planned failover.
-HAND_OVERS = frozenset({Fault.FAILOVER, Fault.REPLACE_NODE, Fault.REMOVE_SHARD, Fault.RESTART})
+HAND_OVERS = frozenset({Fault.FAILOVER, Fault.REPLACE_NODE, Fault.REMOVE_SHARD})
 ATOMIC_MOVES = frozenset({Fault.MOVE_SLOTS, Fault.ADD_SHARD, Fault.REMOVE_SHARD})
+STANDSTILLS = frozenset({Fault.STOP, Fault.HANG, Fault.LIMP, Fault.SLOW_NODE, Fault.MINORITY})
+#: A full node has this much room for the clients, and the slot that is sent to it is three times as large.
+ROOM_BYTES = 4 * MB
 
 
-def prepare(site: Site, operation: Fault | None) -> FleetLayout:
+def prepare(site: Site, operation: Fault | None) -> Layout:
     """Gives the cluster the number of shards that the operation needs, and no spare node."""
     layout = site.wait_for_health()
-    surplus = [*layout.spares, *(node for shard in layout.shards for node in shard.replicas[SHARD_SIZE - 1 :])]
+    surplus = [
+        *layout.spares,
+        *(node for shard in layout.shards for node in shard.replicas[site.shape.replica_count :]),
+    ]
     if operation is Fault.ADD_SHARD and len(layout.shards) > SHARD_COUNT:
-        surplus += layout.shards[-1].members[:SHARD_SIZE]
+        surplus += layout.shards[-1].members[: site.shape.shard_size]
     if surplus:
         _drain(site, surplus)
         layout = site.wait_for_health()
     if operation is Fault.REMOVE_SHARD and len(layout.shards) == SHARD_COUNT:
-        _add(site, SHARD_SIZE)
+        _add(site, site.shape.shard_size)
         layout = site.wait_for_health()
     return layout
 
 
-def tags_of(layout: FleetLayout, primaries: Collection[Server]) -> set[bytes]:
+def tags_of(layout: Layout, primaries: Collection[Server]) -> set[bytes]:
     """Returns the names of their keys of the ledger, which are also the hash tags of the pipelines."""
-    return {key.name for key in keys_in(0) if layout.owner(slot_of(f"{{{key.name.decode()}}}")) in primaries}
+    return {key.name for key in keys_in(0) if layout.owner(slot_of(key.name)) in primaries}
 
 
-def stale_tags(scene: Scene, faults: Round) -> set[bytes]:
+def handing_over(scene: Scene, faults: Round) -> tuple[Server, ...]:
     """A primary that pauses for a failover may answer with stale values, and so may the stopped target of a move."""
-    if faults.operation in ATOMIC_MOVES and faults.disruption in (Fault.STOP, Fault.HANG):
-        return tags_of(scene.layout, scene.layout.primaries)
-    return tags_of(scene.layout, [scene.shard.primary]) if HAND_OVERS.intersection(faults.faults) else set()
+    if faults.operation in ATOMIC_MOVES and (faults.disruption in STANDSTILLS or faults.second):
+        return scene.layout.primaries
+    return (scene.shard.primary,) if faults.operation in HAND_OVERS else ()
 
 
 def failover(scene: Scene) -> None:
@@ -61,7 +67,7 @@ def failover(scene: Scene) -> None:
 
 def move_slots(scene: Scene) -> None:
     """Moves some hundreds of slots atomically."""
-    source, target = scene.shard.primary, scene.other_shard().primary
+    source, target = scene.shard.primary, scene.partner.primary
     slot = scene.chance.choice(_queue_slots(scene) or _busy_slots(scene))
     first, last = next((first, last) for first, last, _ in scene.layout.ranges if first <= slot <= last)
     bounds = max(first, slot - 150), min(last, slot + 150)
@@ -71,7 +77,7 @@ def move_slots(scene: Scene) -> None:
 
 def move_keys(scene: Scene) -> None:
     """Moves some slots key by key, as `redis-cli --cluster reshard` does."""
-    source, target = scene.shard.primary, scene.other_shard().primary
+    source, target = scene.shard.primary, scene.partner.primary
     slots = _busy_slots(scene)
     try:
         for slot in _queue_slots(scene) + scene.chance.sample(slots, min(4, len(slots))):
@@ -83,6 +89,27 @@ def move_keys(scene: Scene) -> None:
         retry(partial(_close_slots, scene.site))
 
 
+def overfill(scene: Scene) -> None:
+    """An administrator sends a slot to a node that evicts keys, and has no room for it."""
+    site, source, target, tag = scene.site, scene.shard.primary, scene.partner.primary, scene.hash_tag()
+    keys = [f"{tag}large:{number}" for number in range(200)]
+    settings = {node: node.call("CONFIG", "GET", "maxmemory", "maxmemory-policy") for node in (source, target)}
+    source.call("CONFIG", "SET", "maxmemory", 0)
+    source.pipeline([("SET", key, scene.chance.randbytes(3 * ROOM_BYTES // len(keys))) for key in keys])
+    limit = int(target.fields("INFO", "memory")["used_memory"]) + ROOM_BYTES
+    target.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", limit)
+    with _attempt(scene, f"move the large slot {slot_of(tag)} from {source} to the nearly full {target}"):
+        source.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", *[slot_of(tag)] * 2, "NODE", target.identifier)
+    time.sleep(1)
+    retry(partial(require_no_migration, source))
+    if count := int(target.fields("INFO", "stats")["evicted_keys"]):
+        scene.report(Check.ROOM, f"{target} has evicted {count} keys for a move")
+    site.send([("DEL", *keys)])
+    time.sleep(1)  # The memory of the keys is freed in the background.
+    for node, former in settings.items():
+        node.call("CONFIG", "SET", *former)
+
+
 def replace_node(scene: Scene) -> None:
     _add(scene.site, 1)
     _drain(scene.site, [scene.chance.choice(scene.shard.members)])
@@ -90,7 +117,7 @@ def replace_node(scene: Scene) -> None:
 
 
 def add_shard(scene: Scene) -> None:
-    _add(scene.site, SHARD_SIZE)
+    _add(scene.site, scene.site.shape.shard_size)
     _cue_amid_steps(scene)
 
 
@@ -124,7 +151,7 @@ def _queue_slots(scene: Scene) -> list[int]:
 def _busy_slots(scene: Scene) -> list[int]:
     """Returns the slots of the shard that have keys of the ledger."""
     names = [key.name.decode() for key in keys_in(0)]
-    return [slot_of(f"{{{name}}}") for name in names if scene.owns(name)] or [slot_of(scene.hash_tag())]
+    return [slot_of(name) for name in names if scene.owns(name)] or [slot_of(scene.hash_tag())]
 
 
 def _move_slot(site: Site, slot: int, source: Server, target: Server) -> None:

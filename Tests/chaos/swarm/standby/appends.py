@@ -41,3 +41,10 @@ def violations(old: Sequence[Append], new: Sequence[Append], lists: Mapping[str,
             yield f"a write is lost: {each}"
         elif any(each.value not in lists[key][length - 1 : length] for key, length in places):
             yield f"a write is misplaced: {each}"
+
+
+def late_writes(appends: Sequence[Append], deadline: float) -> Iterator[str]:
+    """Checks the appends that a superseded source has got."""
+    for each in appends:
+        if each.lengths and each.start > deadline:
+            yield f"the superseded source has taken a write {each.start - deadline:.1f} s too late: {each}"

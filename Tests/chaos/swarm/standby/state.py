@@ -6,6 +6,7 @@ from dataclasses import replace
 from servers import Server, Unsettled, Violation
 from swarm.checks.digests import Digests, Original, difference
 from swarm.site import Site
+from swarm.tool import Failed
 
 #: A standby evicts nothing, and one of its shards may get the data of all shards of the source.
 MEMORY_FACTOR = 4
@@ -13,10 +14,8 @@ MEMORY_FACTOR = 4
 
 def standby_of(source: Site) -> Site:
     """Returns a cluster whose nodes have not started yet."""
-    folder, sizes = source.folder / "standby", source.draw.sizes
-    folder.mkdir()
-    sizes = replace(sizes, memory_bytes=MEMORY_FACTOR * sizes.memory_bytes)
-    return Site(folder, replace(source.draw, sizes=sizes), source)
+    sizes = replace(source.draw.sizes, memory_bytes=MEMORY_FACTOR * source.draw.sizes.memory_bytes)
+    return Site(source.world, replace(source.draw, sizes=sizes), source)
 
 
 def role_of(node: Server) -> str:
@@ -38,6 +37,26 @@ def wait_for_present(standby: Site) -> int:
         return standby.fleet.wait_until(lambda: max(map(copy_count, standby.running)))
     except Unsettled as reason:
         raise Violation(str(reason)) from reason
+
+
+def follow_again(standby: Site) -> None:
+    """Waits for the present. A standby that reports that it cannot go on gets the manual's remedy, a new copy."""
+    now_milliseconds = 1000 * time.time() + 100
+
+    def require_progress_or_error() -> None:
+        keeper = standby.fleet.healthy_layout().owner(0)
+        state = keeper.fields("INFO", "standby")
+        if state.get("standby_error"):
+            standby.note(f"let the standby copy again, because it says: {state['standby_error']}")
+            try:
+                standby.deployment.run_cluster_tool(keeper.host, "standby", "--yes")
+            except Failed as refusal:  # The archive may have no later time yet.
+                raise Unsettled(str(refusal)) from refusal
+        elif int(state.get("standby_applied_time", 0)) < now_milliseconds:
+            raise Unsettled(f"the standby neither follows nor reports an error: {state}")
+
+    standby.fleet.wait_until(require_progress_or_error)
+    wait_for_present(standby)
 
 
 def data_of(site: Site) -> Original:

@@ -1,0 +1,1 @@
+"""Clients that record each request with its times, and the checks of these histories."""

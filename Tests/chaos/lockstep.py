@@ -1,0 +1,83 @@
+"""The program behind `./test lockstep`: the swarm in virtual time. Each run has a driver, which is a new process."""
+
+import contextlib
+import fcntl
+import hashlib
+import os
+import pickle
+import platform
+import shlex
+import shutil
+import signal
+import sys
+import tempfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from supervisor import ROOT, Broken, supervise
+from swarm.draw import Draw
+from swarm.findings import Check, Finding
+from swarm.main import Campaign
+from swarm.options import parse_arguments
+from swarm.run import Result
+
+SERVER = shlex.split(os.environ.get("APUS_SERVER", "")) or [str(ROOT / ".build/asserting/release/apus"), "server"]
+DRIVER = Path(__file__).with_name("driver.py")
+#: Files in memory are quick, and a folder there lists them in the same order on each machine.
+MEMORY = Path("/dev/shm")
+LEAST_FREE_BYTES = 2 << 30
+
+
+@contextlib.contextmanager
+def folder_of(seed: int) -> Iterator[Path]:
+    """The nodes store and send their paths, so all runs of a seed use the same folder, one after the other."""
+    has_room = MEMORY.is_dir() and shutil.disk_usage(MEMORY).total >= LEAST_FREE_BYTES
+    folder = (MEMORY if has_room else Path(tempfile.gettempdir())) / f"apus-lockstep-{seed}"
+    while True:
+        folder.mkdir(exist_ok=True)
+        with contextlib.ExitStack() as cleanup, contextlib.suppress(FileNotFoundError):
+            cleanup.callback(os.close, lock := os.open(folder, os.O_RDONLY))
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            # The former holder of the lock removes the folder.
+            if os.path.samestat(os.fstat(lock), folder.stat()):
+                held = cleanup.pop_all()
+                break
+    with held:
+        shutil.rmtree(folder / "run", ignore_errors=True)
+        (folder / "run").mkdir()
+        try:
+            yield folder / "run"
+        finally:
+            shutil.rmtree(folder)
+
+
+def run_in_lockstep(draw: Draw, kept: Path | None) -> Result:
+    with folder_of(draw.seed) as folder:
+        (program := folder / "apus").symlink_to(Path(shutil.which(SERVER[0]) or SERVER[0]).resolve(strict=True))
+        server = shlex.join([str(program), *SERVER[1:]])
+        try:
+            supervise([str(DRIVER), str(folder), server, *draw.arguments.split()], draw.seed, folder)
+            result: Result = pickle.loads((folder / "result").read_bytes())
+            log = hashlib.sha256((folder / "merged.log").read_bytes()).hexdigest()
+            result = replace(result, fingerprint=result.fingerprint[:8] + log[:8])
+        except Broken as reason:
+            result = Result(draw, [Finding(Check.REPETITION, str(reason))])
+        if kept:
+            bulk = shutil.ignore_patterns("*-disk", "tier", *([] if result.findings else ["store", "appendonlydir"]))
+            shutil.copytree(folder, kept, symlinks=True, ignore=bulk, dirs_exist_ok=True)
+        return result
+
+
+def main() -> int:
+    arguments = parse_arguments(sys.argv[1:])
+    if platform.machine() != "x86_64":
+        print("lockstep skipped: only x86-64 can trap the processor's tick counter")
+        return 0
+    # Ctrl-C ends this process at once. The processes of its runs then end by themselves.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    return Campaign("lockstep", arguments, run_in_lockstep).carry_out()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
