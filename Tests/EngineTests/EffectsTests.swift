@@ -428,7 +428,7 @@ private let templates: [(type: String, calls: String)] = [
 ]
 
 extension `The reported changes of commands` {
-    @Test(arguments: [1, 4], [1, 2, 3, UInt64.random(in: 4...(.max))])
+    @Test(arguments: [1, 4], [1, 2, 3, freshSeed])
     func `give a copy the same data after random commands`(workers: Int, seed: UInt64) {
         var run = Run(workers: workers)
         var random = SplitMix(state: seed)

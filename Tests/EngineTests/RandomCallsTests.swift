@@ -5,7 +5,7 @@ import ApusNodeSimulator
 import Testing
 
 @Suite struct `Random calls` {
-    @Test(arguments: [1, 2, 4, UInt64.random(in: 5...(.max))], [false, true])
+    @Test(arguments: [1, 2, 4, freshSeed], [false, true])
     func `get valid replies, and leave valid data`(seed: UInt64, isCluster: Bool) throws {
         print("apus-simulate commands --seed \(seed) --cluster \(isCluster) --calls 5000")
         try CommandRun(seed: seed, isCluster: isCluster).run(calls: 5000) { _, _ in }

@@ -1,5 +1,7 @@
 """The program behind ./test. It needs only Python's standard library, because its jobs install the rest."""
 
+import os
+import random
 import sys
 from pathlib import Path
 
@@ -9,6 +11,8 @@ from report import failures, summary
 from scheduler import Scheduler
 
 LOGS = Path(__file__).resolve().parents[2] / ".cache/test"
+#: The first is for the fuzzers, the crash test and the swarm, and the second for the integration tests.
+SEEDS = ("FUZZ_SEED", "DIFFERENTIAL_SEED")
 
 
 def main(words: list[str]) -> int:
@@ -18,9 +22,13 @@ def main(words: list[str]) -> int:
     except KeyError as unknown:
         sys.exit(f"unknown part {unknown}. The parts are all, rest, {', '.join(PARTS)}")
     print(f"The logs are in {LOGS}", flush=True)
+    seeds = " ".join(f"{name}={os.environ.setdefault(name, str(random.randrange(10**9)))}" for name in SEEDS)
+    print(repetition := f"These variables repeat the random choices: {seeds}", flush=True)
     results = Scheduler(plan, LOGS, is_serial=not named_plan).run()
     print(*summary(plan, results), sep="\n")
-    return 1 if failures(plan, results) else 0
+    if has_failed := bool(failures(plan, results)):
+        print(repetition)
+    return int(has_failed)
 
 
 if __name__ == "__main__":

@@ -31,6 +31,7 @@ def with_arguments(job: Job, *arguments: str) -> Job:
 TOOLS = step("tools", "install_tools")
 BUILD_DEBUG = step("build-debug", "build_debug --build-tests", "", DEBUG_FOLDER)
 BUILD_RELEASE = step("build-release", "build_server", "", RELEASE_FOLDER)
+BUILD_ASSERTING = step("build-asserting", "build_with_assertions")
 BUILD_SIMULATOR = step("build-simulator", "swift_build -c release --product apus-simulate", "", RELEASE_FOLDER)
 BUILD_REFERENCE = step("build-reference", "build_debug --product apus-reference", "", DEBUG_FOLDER)
 
@@ -48,27 +49,25 @@ UNTIMED = with_arguments(INTEGRATION, "-m", "not alone")
 TIMED = step("integration-alone", "integration -n 0 -m alone", PYTEST, PORTS, mode=Mode.ALONE)
 CRASH = step("crash", "crash", "kills: ", PORTS)
 FUZZ = step("fuzz", "fuzz", "calls and ", PORTS)
-CHAOS_CHECKER = step("chaos-checker", "run_pytest 600 Tests/chaos", PYTEST)
+SWARM_CHECKER = step("swarm-checker", "run_pytest 600 Tests/chaos", PYTEST)
+LOCKSTEP = step("lockstep", "lockstep", "^lockstep |Repeat it")
+#: Several workers and a standby are the likeliest to let real time in.
+LOCKSTEP_TWICE = step("lockstep-twice", "lockstep --runs 1 --twice --with standby workers", "^lockstep |Repeat it")
+#: Without each of these protections, the checks must find faults. The runs end as soon as they have.
+LOCKSTEP_CONTROLS = [
+    step(f"lockstep-{control}", f"lockstep --control {control}", "^lockstep ")
+    for control in ("quorum", "order", "reservations", "ages")
+]
 CHAOS = step("chaos", "chaos", "^chaos ", CHAOS_CLUSTER)
-# Without the quorum, the test must find lost writes. With nodes that ignore their reservations, each check of isolation
-# must find an anomaly, and with nodes that hide the ages of keys, the audit must. These runs end as soon as they have.
-CHAOS_CONTROL = step("chaos-control", "chaos --quorum 0 --seconds 240", "^chaos ", CHAOS_CLUSTER)
-CHAOS_ISOLATION = step(
-    "chaos-isolation", "chaos --skip-reservations --replicas 1 --seconds 240", "^chaos ", CHAOS_CLUSTER
-)
-CHAOS_AGES = step("chaos-ages", "chaos --skip-ages --replicas 1 --seconds 240", "^chaos ", CHAOS_CLUSTER)
-CHAOS_COPIES = step("chaos-copies", "chaos --autopilot --seconds 75", "^chaos ", CHAOS_CLUSTER)
-CHAOS_REFUSALS = step("chaos-refusals", "chaos --refusals --seconds 20", "^chaos ", CHAOS_CLUSTER)
-# These two seeds together switch on each feature but the standby. The first has an archive, and the second a tier.
+#: These runs in real time have what lockstep lacks: real sockets, threads side by side, direct reads of the tier, and
+#: the resident memory.
 SWARMS = [
-    step(f"swarm-{seed}", f"chaos --swarm --seed {seed} --faults {rounds}", "^chaos ", CHAOS_CLUSTER)
-    for seed, rounds in (
-        (23, "move-slots+kill failover+partition script-burst+hang"),
-        (63, "replace-node+resync save+stop place+kill"),
+    step(f"swarm-{seed}", f"chaos --seed {seed} --features {features} --faults {rounds}", "^chaos ", CHAOS_CLUSTER)
+    for seed, features, rounds in (
+        (23, "archive compression scripts expiry tls append-only transactions", "move-slots+kill failover+partition"),
+        (63, "tier search eviction databases tracking workers renaming placement", "replace-node+resync save+stop"),
     )
 ]
-# If a pipeline sends all its writes at once, the swarm must find a wrong order. It ends as soon as it has.
-SWARM_CONTROL = step("swarm-control", "chaos --swarm --unordered --features none", "^chaos ", CHAOS_CLUSTER)
 CONFORMANCE = step("conformance", "conformance", "tests pass, ", PORTS, mode=Mode.ALONE)
 LIBRARIES = step("libraries", "libraries", "tests pass, ")
 INSTALL = step("install", "install_packages", PYTEST)
@@ -96,7 +95,7 @@ COLD = [
     *(cold(kind, UNTIMED, "--quick", "-k", COLD_TESTS) for kind in ("packed", "tiered")),
     *(cold(kind, CONFORMANCE, "--jobs", "4", *COLD_SUITE.split()) for kind in ("packed", "tiered")),
     cold("tiered", CRASH, "--kills", "50"),
-    cold("tiered", CHAOS),
+    cold("tiered", CHAOS, *"--features lists transactions --faults failover+kill move-slots+partition".split()),
 ]
 
 
@@ -110,12 +109,11 @@ def in_files(names: str) -> tuple[str, ...]:
     return "-k", " or ".join(f"test_{name}.py" for name in names.split())
 
 
+SHARED_WORK = "workers pubsub tracking blocking monitor users transactions transaction_messages saving"
 #: These tests have work that threads share. The sanitizer makes a server many times slower, so fewer run at once.
 RACES = [
     sanitized(FUZZ, "--workers", "4", "--reply-timeout", "120", "--seconds", "60"),
-    sanitized(
-        UNTIMED, "--quick", "-n2", *in_files("workers pubsub tracking blocking monitor users transactions saving")
-    ),
+    sanitized(UNTIMED, "--quick", "-n2", *in_files(SHARED_WORK)),
     sanitized(cold("tiered", UNTIMED, "-n2", *in_files("transactions archive"))),
 ]
 
@@ -135,7 +133,8 @@ PARTS: dict[str, tuple[list[Job], list[Job]]] = {
     "simulate": ([BUILD_SIMULATOR], [SIMULATE]),
     "integration": ([BUILD_RELEASE], [INTEGRATION]),
     "crash": ([BUILD_RELEASE], [CRASH]),
-    "chaos": ([BUILD_RELEASE], [CHAOS_CHECKER, CHAOS]),
+    "chaos": ([BUILD_RELEASE], [CHAOS]),
+    "lockstep": ([BUILD_ASSERTING], [LOCKSTEP]),
     "fuzz": ([BUILD_RELEASE, BUILD_SIMULATOR], [COMMANDS, BUS, FUZZ]),
     "conformance": ([BUILD_RELEASE], [CONFORMANCE]),
     "libraries": ([BUILD_RELEASE], [LIBRARIES]),
@@ -156,8 +155,8 @@ WITHOUT_ARGUMENTS = ("lint", "unit", "scheduler", "cold", "races", "upgrade")
 def jobs_of_part(name: str, arguments: list[str]) -> list[Job]:
     builds, tests = PARTS[name]
     tests = [*tests[:-1], with_arguments(tests[-1], *arguments)]
-    if name == "chaos" and not arguments:
-        tests += [CHAOS_CONTROL, CHAOS_ISOLATION, CHAOS_AGES, CHAOS_COPIES, CHAOS_REFUSALS, *SWARMS, SWARM_CONTROL]
+    if name == "lockstep" and not arguments:
+        tests = [SWARM_CHECKER, *tests, LOCKSTEP_TWICE, *LOCKSTEP_CONTROLS]
     if name == "integration" and arguments in ([], ["--quick"]):
         tests = [with_arguments(job, *arguments) for job in (UNTIMED, TIMED)]
     if name == "fuzz" and any(word.startswith("--seed") for word in arguments):

@@ -25,9 +25,10 @@ HEADERS = ("build-tools",)
 TOOLS = ("tools",)
 DEBUG = ("tools", "build-debug")
 RELEASE = ("tools", "suites", "build-release")
+ASSERTING = ("tools", "build-asserting")
 SIMULATOR = ("build-simulator",)
 
-QUICK_PARTS = "lint model integration crash chaos fuzz conformance"
+QUICK_PARTS = "lint model integration crash lockstep fuzz conformance"
 SUITE_JOBS = f"--jobs {min(2 * len(os.sched_getaffinity(0)), 8)}"
 #: With the promise `everysec`, the crash test measures the age of lost writes.
 UNTIMED_PROMISES = "--promises always no dump"
@@ -55,10 +56,10 @@ QUICK = [
     planned(parts.TOOLS, 300, HEADERS, QUICK_PARTS),
     planned(step("suites", "download_suites conformance"), 60, TOOLS),
     planned(parts.MODEL, 30, TOOLS, "--only copies", Mode.IDLE),
-    planned(parts.CHAOS_CHECKER, 10, TOOLS),
+    planned(parts.SWARM_CHECKER, 30, TOOLS),
     planned(debug(parts.INTEGRATION), 180, DEBUG, "--quick --share sample"),
     *BASICS,
-    planned(debug(parts.CHAOS), 60, DEBUG, "--seconds 10"),
+    planned(debug(parts.LOCKSTEP), 60, DEBUG, "--runs 1 --features transactions --faults failover+kill"),
     planned(debug(parts.CRASH), 40, DEBUG, f"--kills 5 {UNTIMED_PROMISES}"),
     planned(debug(parts.FUZZ), 40, DEBUG, "--seconds 5 --kind standalone"),
     planned(debug(parts.CONFORMANCE), 40, DEBUG, f"{SUITE_JOBS} unit/type/incr unit/keyspace unit/acl-v2 unit/pubsub"),
@@ -68,20 +69,18 @@ QUICK = [
 LONG_RUNS = [
     BUILD_TOOLS,
     planned(parts.BUILD_RELEASE, 780, HEADERS),
-    planned(parts.TOOLS, 360, HEADERS, f"{QUICK_PARTS} libraries install"),
+    planned(parts.TOOLS, 360, HEADERS, f"{QUICK_PARTS} chaos libraries install"),
     planned(step("suites", "download_suites conformance libraries install"), 300, TOOLS),
-    planned(parts.CHAOS_CHECKER, 10, TOOLS),
+    planned(parts.SWARM_CHECKER, 30, TOOLS),
+    planned(parts.MODEL, 300, TOOLS, mode=Mode.IDLE),
     planned(parts.BUILD_SIMULATOR, 180, HEADERS, mode=Mode.IDLE),
     planned(IN_TURNS, 1320, RELEASE, "--quick"),
     planned(parts.cold("tiered", parts.UNTIMED, "--quick", "-k", parts.COLD_SAMPLE), 60, RELEASE),
-    planned(parts.CHAOS, 100, RELEASE),
-    *(planned(job, 70, RELEASE) for job in parts.SWARMS),
-    planned(parts.SWARM_CONTROL, 30, RELEASE),
-    planned(parts.CHAOS_COPIES, 120, RELEASE),
-    planned(parts.CHAOS_REFUSALS, 40, RELEASE),
-    planned(parts.CHAOS_CONTROL, 60, RELEASE),
-    planned(parts.CHAOS_ISOLATION, 60, RELEASE),
-    planned(parts.CHAOS_AGES, 40, RELEASE),
+    *(planned(job, 60, RELEASE) for job in parts.SWARMS),
+    planned(parts.BUILD_ASSERTING, 780, HEADERS, mode=Mode.IDLE),
+    planned(parts.LOCKSTEP, 300, ASSERTING, "--runs 8 --no-shrink"),
+    planned(parts.LOCKSTEP_TWICE, 120, ASSERTING, "--no-shrink"),
+    *(planned(job, 40, ASSERTING) for job in parts.LOCKSTEP_CONTROLS),
     planned(parts.CRASH, 90, RELEASE, f"--kills 30 {UNTIMED_PROMISES}"),
     planned(parts.FUZZ, 80, RELEASE, "--seconds 45"),
     planned(parts.LIBRARIES, 180, RELEASE, "--quick"),
@@ -97,11 +96,10 @@ LONG_RUNS = [
 
 SIMULATE = planned(step("simulate", "simulate_in_turns", "seeds, "), 150, SIMULATOR, mode=Mode.IDLE)
 
-REST = [*LONG_RUNS, planned(parts.MODEL, 300, TOOLS, mode=Mode.IDLE), SIMULATE]
+REST = [*LONG_RUNS, SIMULATE]
 
 ALL = [
     *LONG_RUNS,
-    planned(replace(parts.MODEL, command=(*STEPS, "model_in_turns")), 90, TOOLS, mode=Mode.IDLE),
     planned(parts.BUILD_DEBUG, 780, HEADERS, mode=Mode.IDLE),
     *BASICS,
     # Other jobs wait for the debug build, so it gets the idle time first.

@@ -8,6 +8,7 @@ cd "$root"
 source scripts/checks/tools.bash
 # Without cached bytecode, each of the many processes of pytest would compile all tests again.
 unset PYTHONDONTWRITEBYTECODE
+FUZZ_SEED=${FUZZ_SEED:-$((RANDOM << 15 | RANDOM))}
 simulator=.build/release/apus-simulate
 # A folder of its own lets the debug build use the cores that the release build leaves idle. Failed assertions name their
 # lines without debug information.
@@ -83,20 +84,13 @@ turn() {
 # Runs an eighth of the 200 seeds.
 simulate_in_turns() { simulate --first $(($(turn) % 8 * 25)) --seeds 25; }
 
-model_in_turns() {
-    local files=(Tests/model/*.pml)
-    model --only "$(basename "${files[$(turn) % ${#files[@]}]}" .pml): "
-}
-
-fuzz_seed() { echo "${FUZZ_SEED:-$((RANDOM << 15 | RANDOM))}"; }
-
 # fuzz_commands [CALLS [OPTION ...]] sends random calls to nodes in one process.
 fuzz_commands() {
-    timeout 600 "$simulator" commands --calls "${1:-1000000}" --seed "$(fuzz_seed)" --payloads Tests/PersistenceTests "${@:2}"
+    timeout 600 "$simulator" commands --calls "${1:-1000000}" --seed "$FUZZ_SEED" --payloads Tests/PersistenceTests "${@:2}"
 }
 
 # Sends mutated packets and nodes.conf files to nodes in one process.
-fuzz_bus() { timeout 600 "$simulator" fuzz --packets "${1:-50000}" --first "$(fuzz_seed)"; }
+fuzz_bus() { timeout 600 "$simulator" fuzz --packets "${1:-50000}" --first "$FUZZ_SEED"; }
 
 # Most tests spend their time waiting for servers, so there are more processes than cores. A process takes a run of
 # tests, which share their servers, and then helps the others.
@@ -107,17 +101,27 @@ integration() {
 
 integration_in_turns() { integration --turn "$(turn)" "$@"; }
 
-crash() { timeout 7200 "$python" Tests/crash/crash.py "$@"; }
+crash() { timeout 7200 "$python" Tests/crash/crash.py --seed "$FUZZ_SEED" "$@"; }
 
-# The chaos test shares modules with the integration tests and the fuzzer. It limits each of its waits, so it needs no timeout.
-# It needs a network namespace, which a user other than root gets inside a user namespace.
+# The swarm shares modules with other tests. It limits each of its waits, so it needs no timeout.
+swarm_modules=Tests/integration:Tests/fuzz:Tests/crash
+
+# Optimizes as a release build does, but keeps all assertions.
+build_with_assertions() {
+    [ -n "${APUS_SERVER:-}" ] || swift_build -c release --scratch-path .build/asserting -debug-info-format none \
+        -Xswiftc -assert-config -Xswiftc Debug --product apus
+}
+
+lockstep() { PYTHONPATH=$swarm_modules "$python" Tests/chaos/lockstep.py "$@"; }
+
+# In real time, the swarm needs a network namespace, which a user other than root gets inside a user namespace.
 chaos() {
     local wrapper=()
     if [ "$(id -u)" -ne 0 ] && unshare --map-root-user true 2>/dev/null; then wrapper=(unshare --map-root-user); fi
-    PYTHONPATH=Tests/integration:Tests/fuzz "${wrapper[@]}" "$python" Tests/chaos/chaos.py "$@"
+    PYTHONPATH=$swarm_modules "${wrapper[@]}" "$python" Tests/chaos/chaos.py "$@"
 }
 
-fuzz() { timeout 7200 "$python" Tests/fuzz/fuzz.py --seed "$(fuzz_seed)" "$@"; }
+fuzz() { timeout 7200 "$python" Tests/fuzz/fuzz.py --seed "$FUZZ_SEED" "$@"; }
 
 conformance() { timeout 7200 "$python" Tests/conformance/conformance.py "$@"; }
 

@@ -7,6 +7,7 @@ declare -A debian_packages=(
     [integration]="chromium chromium-driver fonts-inter nginx-light ruby-sidekiq redis-server redis-tools valgrind
         binutils curl iproute2 openssl"
     [chaos]="iproute2 nftables util-linux"
+    [lockstep]="gcc libc6-dev util-linux"
     [fuzz]="redis-server"
     [conformance]="redis-tools tcl tcl-tls openssl procps"
     [libraries]="iproute2 util-linux"
