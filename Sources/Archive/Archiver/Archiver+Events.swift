@@ -40,6 +40,7 @@ extension Archiver {
             && storage.lifecycle.start("archive-spool", interrupt: spoolAlarm.ring) { [self] in
                 while !storage.lifecycle.hasEnded {
                     spoolLog()
+                    spool.publish()
                     let spooled = spool.takeNew()
                     send(.tick(facts(hasConsent: site.hasConsent), spooled: spooled))
                     spoolAlarm.wait(milliseconds: 50)

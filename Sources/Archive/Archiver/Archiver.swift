@@ -105,7 +105,8 @@ package final class Archiver: Sendable {
                     )
                 },
                 didBegin: { [unowned self] in tendSoon() },
-                spool: { [unowned self] in spoolLog() }
+                spool: { [unowned self] in spoolLog() },
+                syncSpool: { [unowned self] in parts.withLock { $0.spool }?.syncLog() }
             )
             log.keep(executor)
             log.setMarker(marker)
@@ -157,6 +158,7 @@ package final class Archiver: Sendable {
         clock.observe(clock.time() + LogicalClock.step)
         sealSoon()
         spoolLog()
+        spool.publish()
         spoolAlarm.ring()
         let deadline = Clock.steadyMilliseconds() + 5000
         while !spool.isEmpty, rules.withLock({ $0.canUpload }),
@@ -311,7 +313,7 @@ package final class Archiver: Sendable {
 
     /// Does what an operator does by creating the file `adopt`.
     package func giveConsent() throws {
-        if let spool = parts.withLock({ $0.spool }) { try spool.write([], to: SpoolSite.consentFile, syncing: true) }
+        if let spool = parts.withLock({ $0.spool }) { try spool.write([], to: SpoolSite.consentFile) }
     }
 
     package func resetStatistics() { send(.statisticsReset) }

@@ -87,6 +87,7 @@ final class Marker: ChangeMarker {
     private let context: @Sendable (_ database: Int) -> MarkContext
     private let didBegin: @Sendable () -> Void
     private let spool: @Sendable () -> Void
+    private let syncSpool: @Sendable () -> Void
     /// That of the last mark; 0 if the next bytes need one anyway.
     private let markedTime = Atomic<Int64>(0)
     private let state: Mutex<State>
@@ -97,10 +98,11 @@ final class Marker: ChangeMarker {
         databaseCount: Int,
         context: @escaping @Sendable (_ database: Int) -> MarkContext,
         didBegin: @escaping @Sendable () -> Void,
-        spool: @escaping @Sendable () -> Void
+        spool: @escaping @Sendable () -> Void,
+        syncSpool: @escaping @Sendable () -> Void
     ) {
         (self.clock, self.databaseCount, self.didBegin, self.spool) = (clock, databaseCount, didBegin, spool)
-        self.context = context
+        (self.context, self.syncSpool) = (context, syncSpool)
         state = Mutex(State(owner: owner))
     }
 
@@ -241,6 +243,7 @@ final class Marker: ChangeMarker {
     func advanceTime() { clock.observe(clock.time() + LogicalClock.step) }
 
     func save() { spool() }
+    func sync() { syncSpool() }
 
     // MARK: For the archiver
 

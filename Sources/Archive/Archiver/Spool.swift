@@ -2,9 +2,12 @@
 //
 //     log+<time>-…         waits for its upload
 //     held+log+<time>-…    came from the primary. This replica uploads it only if it is promoted
-//     open+…               the piece of the log that is being written
+//     open+…               a piece of the log that is being written, or waits for `publish`
 //     partial+…            a base that is being written
 //     position, identity   see `SpoolPosition` and `WriterIdentity`
+//
+// A file gets the name of an object only after its content is synced. So a loss of power can damage only the files
+// `open+` and `partial+`, and an uploaded file that comes back has the bytes of its object.
 
 internal import ApusArchive
 internal import ApusProtocol
@@ -14,7 +17,22 @@ internal import Synchronization
 
 /// Memory: owns the descriptor that locks the folder. Thread: any.
 final class Spool: Sendable {
+    /// A complete piece of the log.
+    struct Sealed {
+        let name: ObjectName
+        let isHeld: Bool
+        /// Nil if it has no bytes.
+        let file: SegmentFile?
+        let notes: (name: ObjectName, content: [UInt8])?
+    }
+
     private struct State {
+        /// The files of the log that are no objects yet.
+        var openFiles: [SegmentFile] = []
+        /// These wait for `publish`.
+        var (sealed, position) = ([Sealed](), SpoolPosition?.none)
+        /// Why `publish` has left out a piece.
+        var failure: SystemError?
         /// Objects for the upload that `takeNew` has not returned yet.
         var new: [ObjectName] = []
         /// The objects that wait for their upload, the parts of bases apart.
@@ -31,6 +49,8 @@ final class Spool: Sendable {
     let inode: UInt64
     private let descriptor: Int32
     private let state = Mutex(State())
+    /// Held during `publish`, so that the objects keep their order.
+    private let publishing = Mutex(())
 
     init(folder: String) throws {
         self.folder = folder
@@ -44,7 +64,9 @@ final class Spool: Sendable {
         }
         var found: [(name: ObjectName, isHeld: Bool)] = []
         try Files.forEachName(in: folder) { file in
-            if file.hasPrefix("partial+") { Files.remove(path(file)) }
+            if file.hasPrefix("partial+") || file.split(separator: ".").last?.hasPrefix("tmp-") == true {
+                Files.remove(path(file))
+            }
             if let entry = Self.object(inFile: file[...]) { found.append(entry) }
         }
         for (name, isHeld) in found.sorted(by: {
@@ -89,17 +111,21 @@ final class Spool: Sendable {
         }
     }
 
-    /// Makes a complete file an object.
-    func add(_ file: String, as name: ObjectName, isHeld: Bool = false) throws(SystemError) {
-        guard unsafe rename(path(file), path(of: name, isHeld: isHeld)) == 0 else {
-            throw SystemError("rename in \(folder)")
-        }
-        list(name, isHeld: isHeld)
+    /// Makes a complete and synced file an object.
+    func add(_ file: String, as name: ObjectName) throws(SystemError) {
+        try move(path(file), to: name, isHeld: false)
+        list(name, isHeld: false)
     }
 
     func add(_ content: [UInt8], as name: ObjectName, isHeld: Bool = false) throws(SystemError) {
-        try Files.replace(path(of: name, isHeld: isHeld), with: content, syncing: false, mode: 0o600)
+        try Files.replace(path(of: name, isHeld: isHeld), with: content, mode: 0o600)
         list(name, isHeld: isHeld)
+    }
+
+    private func move(_ source: String, to name: ObjectName, isHeld: Bool) throws(SystemError) {
+        guard unsafe rename(source, path(of: name, isHeld: isHeld)) == 0 else {
+            throw SystemError("rename in \(folder)")
+        }
     }
 
     /// Returns the objects that have begun to wait since the last call, in the order of their upload.
@@ -154,6 +180,75 @@ final class Spool: Sendable {
         }
     }
 
+    // MARK: Pieces of the log
+
+    /// Creates the file for a piece, which must end with `seal`.
+    func createSegment(_ file: String) throws(SystemError) -> SegmentFile {
+        let segment = SegmentFile(path(file), descriptor: try create(file))
+        state.withLock { $0.openFiles.append(segment) }
+        return segment
+    }
+
+    /// Returns when the log so far would survive a loss of power. `publish` reports a failure.
+    func syncLog() {
+        for file in state.withLock({ $0.openFiles }) {
+            try? file.syncContent()
+            file.syncName()
+        }
+    }
+
+    /// Leaves a piece to the next `publish`, so that the caller does not wait for the disk.
+    ///
+    /// - Parameter position: the one at the end of the piece.
+    func seal(_ piece: Sealed, at position: SpoolPosition) {
+        state.withLock { state in
+            state.position = position
+            state.sealed.append(piece)
+            state.logByteCount += piece.name.range?.count ?? 0
+        }
+    }
+
+    /// Leaves the position to the next `publish`.
+    func note(_ position: SpoolPosition) { state.withLock { $0.position = position } }
+
+    /// Syncs the sealed pieces and the position, and then makes the pieces objects. So a restart knows of all uploads.
+    func publish() {
+        publishing.withLock { _ in
+            let (sealed, position) = state.withLock { (exchange(&$0.sealed, with: []), $0.position.take()) }
+            let stored = sealed.filter { piece in
+                do throws(SystemError) {
+                    try store(piece)
+                    return true
+                } catch {
+                    state.withLock { $0.failure = error }
+                    return false
+                }
+            }
+            // This also syncs the new names. A file with an older position would hide a gap.
+            do { try position?.save(in: self) } catch { Files.remove(path(SpoolPosition.file)) }
+            state.withLock { state in
+                state.openFiles.removeAll { file in sealed.contains { $0.file === file } }
+                state.logByteCount -= sealed.reduce(0) { $0 + ($1.name.range?.count ?? 0) }
+            }
+            for piece in stored { list(piece.name, isHeld: piece.isHeld) }
+        }
+    }
+
+    var hasFailure: Bool { state.withLock { $0.failure != nil } }
+
+    /// Returns why a sealed piece was lost since the last call; nil if none was.
+    func takeFailure() -> SystemError? { state.withLock { $0.failure.take() } }
+
+    private func store(_ piece: Sealed) throws(SystemError) {
+        try piece.file?.syncContent()
+        if let notes = piece.notes { try add(notes.content, as: notes.name, isHeld: piece.isHeld) }
+        if let file = piece.file {
+            try move(file.path, to: piece.name, isHeld: piece.isHeld)
+        } else {
+            try Files.replace(path(of: piece.name, isHeld: piece.isHeld), with: [], syncing: false, mode: 0o600)
+        }
+    }
+
     // MARK: Small files
 
     /// Returns the words of each line; none if there is no such file.
@@ -161,8 +256,8 @@ final class Spool: Sendable {
         (Files.read(path(file))?.text ?? "").split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
     }
 
-    func write(_ lines: [[Any]], to file: String, syncing: Bool) throws(SystemError) {
+    func write(_ lines: [[Any]], to file: String) throws(SystemError) {
         let text = lines.map { $0.map { "\($0)" }.joined(separator: " ") + "\n" }.joined()
-        try Files.replace(path(file), with: Array(text.utf8), syncing: syncing, mode: 0o600)
+        try Files.replace(path(file), with: Array(text.utf8), mode: 0o600)
     }
 }

@@ -36,10 +36,10 @@ struct SpoolPosition {
     /// The node makes changes that the archive does not get.
     mutating func forgetLog() { (own, lineages) = (nil, []) }
 
-    func save(in spool: Spool, syncing: Bool) throws(SystemError) {
+    func save(in spool: Spool) throws(SystemError) {
         var lines: [[Any]] =
             [["owner", owner], ["time", time]] + lineages.map { ["timeline", $0.timeline, $0.history] }
         if let own { lines.append(["own", own.timeline, own.end]) }
-        try spool.write(lines, to: Self.file, syncing: syncing)
+        try spool.write(lines, to: Self.file)
     }
 }

@@ -37,7 +37,7 @@ final class SpoolSite: ArchiveSite, Sendable {
 
     func save(identity values: [String: String]) throws {
         try Files.makeFolders(spool.folder)
-        try spool.write(values.sorted(by: <).map { [$0, $1] }, to: Self.identityFile, syncing: true)
+        try spool.write(values.sorted(by: <).map { [$0, $1] }, to: Self.identityFile)
         identity.withLock { $0 = values }
     }
 

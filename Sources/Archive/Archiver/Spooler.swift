@@ -3,6 +3,7 @@
 // At its limit, the spool takes no more log, and keeps the older part, which continues the archive. Writes never wait.
 
 internal import ApusArchive
+internal import ApusArchiveRules
 internal import ApusConfiguration
 internal import ApusProtocol
 internal import ApusSystem
@@ -22,10 +23,17 @@ struct Spooler {
         var serial: Int64 = 0
         /// The time of the segment before it.
         var sealedTime: Int64 = 0
-        var file: (name: String, descriptor: Int32)?
+        var file: SegmentFile?
         var notes: [Note] = []
 
         var name: ObjectName { ObjectName(.log(offsets, serial: serial, wallTime: wallTime), of: timeline, at: time) }
+
+        /// The name of its file while it is open. It mentions no note that a loss of power could cut off.
+        var openName: String {
+            var start = self
+            start.serial = notes.first.map { $0.serial - 1 } ?? serial
+            return "open+" + Spool.file(of: start.name, isHeld: !isOwn)
+        }
     }
 
     /// If the two clocks part by more, a segment ends, so that one difference holds for all of it.
@@ -38,39 +46,60 @@ struct Spooler {
     private var recentLoss: String?
     private let spool: Spool
     private var segment: Segment?
+    /// Whether the position has a lineage that its file lacks.
+    private var hasNewLineage = false
     private var sealedAt = Clock.steadyMilliseconds()
 
-    /// Completes the segment that the last process has left open.
+    /// Completes the segments that the last process has left open.
     init(_ spool: Spool, _ settings: ArchiveSettings) throws {
         (self.spool, self.settings, position) = (spool, settings, SpoolPosition(spool))
-        var files: [String] = []
-        try Files.forEachName(in: spool.folder) { if $0.hasPrefix("open+") { files.append($0) } }
-        for file in files {
-            guard let (name, isHeld) = Spool.object(inFile: file.dropFirst("open+".count)),
-                case .log(let range, let serial, let wallTime) = name.kind,
-                let content = try Blob.reading(spool.path(file))
-            else { continue }
-            var open = Segment(
-                timeline: name.timeline,
-                isOwn: !isHeld,
-                offsets: range.lowerBound..<range.lowerBound + Int64(content.byteCount)
-            )
-            (open.time, open.wallTime, open.serial, open.file) = (name.time, wallTime, serial, (file, -1))
-            content.withBytes { bytes in
-                for mark in Mark.all(in: bytes, at: range.lowerBound) {
-                    (open.time, open.wallTime, open.serial) = (mark.time, mark.wallTime, mark.serial)
-                    if let note = mark.note { open.notes.append(note) }
-                }
+        var files: [(path: String, name: ObjectName, isHeld: Bool)] = []
+        try Files.forEachName(in: spool.folder) { file in
+            guard file.hasPrefix("open+"), let entry = Spool.object(inFile: file.dropFirst("open+".count)) else {
+                return
             }
-            segment = open
+            files.append((spool.path(file), entry.name, entry.isHeld))
+        }
+        files.sort { ($0.name.time, $0.name.range?.lowerBound ?? 0) < ($1.name.time, $1.name.range?.lowerBound ?? 0) }
+        for file in files {
+            segment = try Self.segment(at: file.path, file.name, isOwn: !file.isHeld)
             close()
         }
-        try position.save(in: spool, syncing: true)
+        try position.save(in: spool)
+    }
+
+    /// Reads an open file. If nothing of it can be used, it deletes the file and returns nil.
+    private static func segment(at path: String, _ name: ObjectName, isOwn: Bool) throws -> Segment? {
+        guard case .log(let range, let serial, let wallTime) = name.kind, let content = try Blob.reading(path) else {
+            return nil
+        }
+        let start = range.lowerBound
+        var left = Segment(timeline: name.timeline, isOwn: isOwn, offsets: start..<start)
+        (left.time, left.wallTime, left.serial) = (name.time, wallTime, serial)
+        content.withBytes { bytes in
+            let count = intactByteCount(ofLog: bytes, at: start)
+            left.offsets = start..<start + Int64(count)
+            for mark in Mark.all(in: bytes[0..<count], at: start) {
+                (left.time, left.wallTime, left.serial) = (mark.time, mark.wallTime, mark.serial)
+                if let note = mark.note { left.notes.append(note) }
+            }
+        }
+        // A timeline without its first note has never begun.
+        guard !left.offsets.isEmpty, left.serial > 0 else {
+            Files.remove(path)
+            return nil
+        }
+        let descriptor = unsafe open(path, O_WRONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw SystemError("open \(path)") }
+        left.file = SegmentFile(path, descriptor: descriptor)
+        return left
     }
 
     mutating func write(_ stretch: Stretch) {
         if !stretch.continues { close() }
-        if loss != nil, spool.logByteCount <= settings.spoolByteLimit / 2, (try? spool.requireRoom()) != nil {
+        if let failure = spool.takeFailure() {
+            lose("\(failure)")
+        } else if loss != nil, spool.logByteCount <= settings.spoolByteLimit / 2, (try? spool.requireRoom()) != nil {
             loss = nil
         }
         var offset = stretch.offsets.lowerBound
@@ -80,6 +109,11 @@ struct Spooler {
             offset = mark.offset
         }
         append(offset..<stretch.offsets.upperBound, of: stretch)
+        if exchange(&hasNewLineage, with: false) {
+            // The next timeline names this one as its predecessor, so the first note must not get lost.
+            spool.syncLog()
+            save()
+        }
         if let (mark, isOwn) = stretch.marks.last, !isOwn, mark.archivedOffset > 0 { spool.dropHeld(archivedBy: mark) }
     }
 
@@ -111,9 +145,9 @@ struct Spooler {
     mutating func close(forgettingLog: Bool = false) {
         seal()
         segment = nil
-        guard forgettingLog else { return }
+        guard forgettingLog else { return spool.publish() }
         position.forgetLog()
-        save(syncing: true)
+        save()
     }
 
     private mutating func apply(_ mark: Mark, isOwn: Bool) {
@@ -128,7 +162,7 @@ struct Spooler {
         let lineage = Marker.Lineage(timeline: mark.timeline, history: mark.history)
         if isNew || position.lineages.last != lineage {
             position.add(lineage)
-            save(syncing: true)
+            hasNewLineage = true
         }
         advance(to: mark.time, wallTime: mark.wallTime)
         segment?.serial = mark.serial
@@ -153,11 +187,10 @@ struct Spooler {
             throw ArchiveError("the log that waits for its upload has reached archive-spool-size")
         }
         if open.file == nil {
-            let name = "open+" + Spool.file(of: open.name, isHeld: !open.isOwn)
-            open.file = (name, try spool.create(name))
+            open.file = try spool.createSegment(open.openName)
             segment = open
         }
-        try Files.write(bytes, to: open.file?.descriptor ?? -1)
+        try open.file?.append(bytes)
         segment?.offsets = open.offsets.lowerBound..<open.offsets.upperBound + Int64(bytes.count)
         // A small spool must not fill within one interval.
         if open.offsets.count > settings.spoolByteLimit / 4 { seal() }
@@ -168,7 +201,7 @@ struct Spooler {
         seal()
         loss = reason
         // After a crash, the archive must not pass for complete.
-        save(syncing: false)
+        save()
     }
 
     private mutating func seal() {
@@ -178,40 +211,31 @@ struct Spooler {
         assert(open.time >= open.sealedTime, "the times of a timeline ascend")
         var next = open
         (next.file, next.sealedTime, next.offsets) = (nil, open.time, open.offsets.upperBound..<open.offsets.upperBound)
-        next.firstSkew = nil
+        (next.firstSkew, next.notes) = (nil, [])
         segment = next
-        if let descriptor = open.file?.descriptor, descriptor >= 0 {
-            // A failed write may have left a part.
-            ftruncate(descriptor, open.offsets.count)
-            Glibc.close(descriptor)
-        }
-        do throws(SystemError) {
-            if !open.notes.isEmpty {
-                try spool.add(
-                    Note.encoded(open.notes),
-                    as: ObjectName(.notes(serial: open.serial), of: open.timeline, at: open.time),
-                    isHeld: !open.isOwn
-                )
-            }
-            segment?.notes = []
-            if let file = open.file {
-                try spool.add(file.name, as: open.name, isHeld: !open.isOwn)
-            } else {
-                try spool.add([], as: open.name, isHeld: !open.isOwn)
-            }
-        } catch {
-            loss = "\(error)"
-        }
-        save(syncing: false)
+        // A failed write may have left a part.
+        open.file?.cut(to: open.offsets.count)
+        let notesName = ObjectName(.notes(serial: open.serial), of: open.timeline, at: open.time)
+        let notes = open.notes.isEmpty ? nil : (name: notesName, content: Note.encoded(open.notes))
+        updatePosition()
+        spool.seal(Spool.Sealed(name: open.name, isHeld: !open.isOwn, file: open.file, notes: notes), at: position)
+        guard notes != nil else { return }
+        // A restart would not find the note of a mark that lies in two files.
+        spool.publish()
+        // The next segment tries the notes again.
+        if spool.hasFailure { segment?.notes = open.notes }
     }
 
-    private mutating func save(syncing: Bool) {
-        if let segment {
-            position.time = max(position.time, segment.time)
-            // During a loss, the log ends beyond anything that the archive will get.
-            position.own = segment.isOwn ? (segment.timeline, segment.offsets.upperBound + (loss == nil ? 0 : 1)) : nil
-        }
-        // A file with an older position would hide a gap.
-        do { try position.save(in: spool, syncing: syncing) } catch { Files.remove(spool.path(SpoolPosition.file)) }
+    private mutating func save() {
+        updatePosition()
+        spool.note(position)
+        spool.publish()
+    }
+
+    private mutating func updatePosition() {
+        guard let segment else { return }
+        position.time = max(position.time, segment.time)
+        // During a loss, the log ends beyond anything that the archive will get.
+        position.own = segment.isOwn ? (segment.timeline, segment.offsets.upperBound + (loss == nil ? 0 : 1)) : nil
     }
 }

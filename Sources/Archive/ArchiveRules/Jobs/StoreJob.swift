@@ -35,7 +35,7 @@ package enum StoreJob: Sendable {
         case rejoined
         case uploaded(ObjectName, byteCount: Int)
         case discarded(ObjectName)
-        /// A loss of power may cut a file of the spool.
+        /// Its file is missing in the spool, or has another size.
         case lost(ObjectName)
         case audited(Audit.Result)
         case surveyed(Survey.Result)

@@ -33,6 +33,8 @@ struct DiskState {
     var changeCount = 0
     /// Whether a sync was left out because of a snapshot (`no-appendfsync-on-rewrite`).
     var owesSync = false
+    /// Whether the file gets changes that the archive has saved, but may not have synced.
+    var owesArchiveSync = false
     /// The first part after the beginning of the current rewrite.
     var firstPartOfRewrite: AOFManifest.Part?
     /// A new part that could not be opened yet.
@@ -57,8 +59,7 @@ extension AppendOnlyFile {
             let (steps, changeCount) = takeSteps()
             // This check comes second, so that the changes of a script that the end has aborted are not written.
             if storage.lifecycle.hasEnded { return }
-            // A restart must not find changes in the file that the archive lacks.
-            if !steps.isEmpty { storage.changeLog.marker?.save() }
+            if !steps.isEmpty { saveArchive(before: steps) }
             disk.steps += steps
             disk.changeCount = changeCount
             var hasFailed = false
@@ -90,6 +91,24 @@ extension AppendOnlyFile {
                 if !hasFailed, policy != .always { usleep(1000) }
             }
         }
+    }
+
+    /// A restart must not find changes in the file that the archive lacks.
+    private func saveArchive(before steps: [Step]) {
+        guard let marker = storage.changeLog.marker else { return }
+        marker.save()
+        disk.owesArchiveSync = true
+        // The kernel may store a write before its sync, so with `always` the archive's sync comes before the write.
+        // The other steps sync the file themselves.
+        let hasOnlyWrites = steps.allSatisfy { if case .write = $0 { true } else { false } }
+        if !hasOnlyWrites || policy.withLock({ $0 }) == .always && !skipsSync { syncArchive() }
+    }
+
+    private func syncArchive() { if exchange(&disk.owesArchiveSync, with: false) { storage.changeLog.marker?.sync() } }
+
+    /// Whether `no-appendfsync-on-rewrite` applies now.
+    private var skipsSync: Bool {
+        skipsSyncDuringRewrite.load(ordering: .relaxed) && storage.isSnapshotRunning.load(ordering: .relaxed)
     }
 
     private func update(_ unsavedKeys: UnsavedKeys, after steps: [Step]) {
@@ -170,9 +189,7 @@ extension AppendOnlyFile {
         guard disk.file >= 0, needsSync(policy) else { return }
         guard policy == .always || now - disk.lastSync >= Self.second else { return }
         disk.lastSync = now
-        disk.owesSync =
-            policy != .never && skipsSyncDuringRewrite.load(ordering: .relaxed)
-            && storage.isSnapshotRunning.load(ordering: .relaxed)
+        disk.owesSync = policy != .never && skipsSync
         // With `always`, replies wait for `syncedOffset`. It advances without a sync, so that the replies do not wait
         // for the whole rewrite.
         if disk.owesSync, policy != .always { return }
@@ -188,6 +205,7 @@ extension AppendOnlyFile {
     /// Returns whether the sync has succeeded.
     private func syncData(since start: Int64) -> Bool {
         status.withLock { $0.isSyncing = true }
+        syncArchive()
         let hasSucceeded = fdatasync(disk.file) == 0
         if !hasSucceeded { noteFailedSync() }
         let isSlow = Clock.monotonicNanoseconds() - start > 2 * Self.second
@@ -261,6 +279,8 @@ extension AppendOnlyFile {
     private func endRewrite(_ base: AOFManifest.Part, _ result: Result<Int, SystemError>) throws(SystemError) {
         let now = Clock.steadyMilliseconds()
         if case .success = result {
+            // The archive continues at the position in the new part, because the base has none.
+            if storage.changeLog.isArchived, disk.file >= 0, fdatasync(disk.file) != 0 { noteFailedSync() }
             // A rewrite while the log is off has no part of its own. It replaces all parts.
             let first = disk.firstPartOfRewrite ?? AOFManifest.Part(name: "", sequence: .max)
             // The step is repeated if the manifest cannot be written now.

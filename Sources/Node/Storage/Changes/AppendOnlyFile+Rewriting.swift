@@ -52,7 +52,9 @@ extension AppendOnlyFile {
         guard status.withLock({ $0.isOn }) else { return }
         if startsLog { storage.changeLog.recordToFile(true, executor) }
         startPart(isFirst: startsLog)
-        storage.host.markReceivedPosition(executor)  // The base has no position.
+        // The base has no position. A replica needs one to continue after a restart, and so does an archive.
+        storage.host.markReceivedPosition(executor)
+        if storage.changeLog.isArchived { storage.changeLog.markPosition() }
     }
 
     /// Releases a rewrite that still waited to begin when the node ended. Its thread refers to the storage.

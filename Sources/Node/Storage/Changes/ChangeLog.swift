@@ -255,6 +255,13 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     package var isArchived: Bool { marker != nil }
 
+    /// Called before a snapshot gets its name. A restart must not find changes in it that the archive lacks.
+    func secureArchive() {
+        guard let marker else { return }
+        marker.save()
+        marker.sync()
+    }
+
     /// The former marker gets a last chance for a mark.
     package func setMarker(_ marker: (any ChangeMarker)?) {
         state.withLock { state in

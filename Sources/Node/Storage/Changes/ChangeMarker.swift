@@ -2,7 +2,7 @@
 
 package import ApusProtocol
 
-/// Thread: any. The log is locked during all calls but the last four.
+/// Thread: any. The log is locked during all calls but the last five.
 package protocol ChangeMarker: AnyObject, Sendable {
     /// Whether the next bytes of a primary need a mark before them. Each change asks this.
     var isDue: Bool { get }
@@ -29,4 +29,6 @@ package protocol ChangeMarker: AnyObject, Sendable {
     func advanceTime()
     /// Returns when the bytes so far would survive the end of the process. The append-only file gets them next.
     func save()
+    /// Returns when the saved bytes would also survive a loss of power.
+    func sync()
 }

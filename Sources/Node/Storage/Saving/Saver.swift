@@ -203,6 +203,7 @@ package final class Saver: Sendable {
         var writer = DumpWriter(DumpHeader(executor.call, storage, configuration, hasPosition: hasPosition), file.write)
         writer.writeEverything(executor.call)
         writer.finish()
+        storage.changeLog.secureArchive()
         try file.complete()
         storage.log.notice("DB saved on disk")
         state.withLock { state in

@@ -1,0 +1,158 @@
+"""After a loss of power, the archive has all changes that the node has, and a standby goes on."""
+
+import os
+import pathlib
+import random
+import sys
+
+import pytest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crash"))
+
+from archives import Archive, status  # noqa: E402
+from disk import Disk  # noqa: E402
+from gateways import fields  # noqa: E402
+from standbys import catch_up, commands, lines  # noqa: E402
+from wire import wait_for, wait_for_value  # noqa: E402
+
+pytestmark = pytest.mark.apus_only
+
+ALWAYS = ("--appendonly", "yes", "--appendfsync", "always")
+EVERY_SECOND = ("--appendonly", "yes", "--appendfsync", "everysec")
+
+
+class Machine:
+    """A server whose disk loses what was not synced."""
+
+    def __init__(self, start, archive, *options):
+        self.node = start("apus", *archive.options, "--repl-diskless-sync-delay", 0, *options, start=False)
+        self.disk = Disk(self.node.folder)
+        self.call = self.node.call
+        self.start()
+
+    def start(self):
+        self.node.start(env=os.environ | self.disk.environment)
+
+    def lose_power(self, chance=None):
+        self.node.kill()
+        self.disk.lose_power(chance)
+
+    def hold_log(self):
+        """Keeps the further log in the open file of the spool."""
+        self.call("CONFIG", "SET", "archive-interval", "60s")
+
+
+@pytest.fixture
+def archive(tmp_path):
+    return Archive(tmp_path)
+
+
+def begin(start, archive, *options):
+    machine = Machine(start, archive, *options)
+    machine.call("INCR", "n")
+    archive.catch_up()
+    return machine
+
+
+def assert_whole(archive, machine, count):
+    """Checks that the archive has `count` increments without a gap, and a further one."""
+    assert machine.call("INCR", "n") == count + 1
+    archive.catch_up()
+    assert len(archive.windows()) == 1
+    assert status(machine.node)["archive_gaps"] == "0"
+    archive.run("verify")
+
+
+@pytest.mark.parametrize("seed", [None, 1, 2])
+def test_the_archive_and_a_standby_get_each_acknowledged_write(start, archive, seed):
+    machine = begin(start, archive, *ALWAYS)
+    standby = start("apus", "--standby-of", archive.url)
+    copies = catch_up(standby)["copies"]
+    chance = seed and random.Random(seed)
+
+    for _ in range(2):
+        machine.call("INCR", "n")
+        archive.catch_up()
+        machine.hold_log()
+        machine.call("INCR", "n")
+        machine.lose_power(chance)
+        machine.start()
+
+    assert_whole(archive, machine, 5)
+    assert catch_up(standby)["copies"] == copies
+    assert standby.call("GET", "n") == b"6"
+
+
+@pytest.mark.parametrize(
+    ("options", "command"),
+    [(EVERY_SECOND, ("WAITAOF", 1, 0, 0)), ((), ("SAVE",)), ((), ("BGSAVE",)), (EVERY_SECOND, ("BGREWRITEAOF",))],
+    ids=["everysec", "save", "bgsave", "rewrite"],
+)
+def test_the_archive_has_all_that_the_files_have_synced(start, archive, options, command):
+    machine = begin(start, archive, *options)
+    machine.hold_log()
+    with machine.node.wire() as wire:
+        wire.call("INCR", "n")
+        wire.call(*command)
+    jobs = ("rdb_bgsave_in_progress", "aof_rewrite_in_progress", "aof_rewrite_scheduled")
+    wait_for(lambda: all(fields(machine.call("INFO", "persistence"))[job] == "0" for job in jobs))
+
+    machine.lose_power()
+    machine.start()
+
+    assert_whole(archive, machine, 2)
+    assert "without its data" not in archive.run("list").stdout
+    assert commands(lines(archive))[-2:] == ["INCR n", "INCR n"]
+
+
+def test_a_replica_uploads_the_log_of_its_primary_after_a_blackout(start, archive):
+    primary = begin(start, archive, *ALWAYS)
+    replica = Machine(start, archive, *ALWAYS, "--replicaof", *primary.node.address)
+    replica.node.wait_for_link()
+    wait_for_value("0", lambda: fields(replica.call("INFO", "persistence"))["aof_rewrite_in_progress"])
+    archive.catch_up()
+    primary.hold_log()
+    with primary.node.wire() as wire:
+        assert wire.pipeline([("INCR", "n"), ("WAITAOF", 1, 1, 0)]) == [2, [1, 1]]
+
+    primary.lose_power()
+    replica.lose_power()
+    replica.start()
+    replica.call("REPLICAOF", "NO", "ONE")
+
+    assert_whole(archive, replica, 2)
+    assert commands(lines(archive))[-2:] == ["INCR n", "INCR n"]
+
+
+def test_files_that_come_back_change_no_object(start, archive):
+    machine = begin(start, archive, *ALWAYS)
+    machine.call("ACL", "SETUSER", "ada")
+    machine.call("INCR", "n")
+    archive.catch_up()
+    machine.node.kill()
+    # Each upload has a salt of its own, so only the sizes stay.
+    sizes = {path: path.stat().st_size for kind in ("log", "notes", "definitions") for path in archive.objects(kind)}
+
+    machine.lose_power()
+    machine.start()
+
+    assert_whole(archive, machine, 2)
+    assert {path: path.stat().st_size for path in sizes} == sizes
+    assert commands(lines(archive))[-2:] == ["INCR n", "INCR n"]
+
+
+def test_zeros_in_place_of_the_log_are_not_uploaded(start, archive):
+    machine = begin(start, archive, *ALWAYS)
+    machine.hold_log()
+    machine.call("INCR", "n")
+    machine.lose_power()
+    [path] = machine.node.folder.glob("archive-spool/open+*")
+    path.write_bytes(path.read_bytes() + bytes(5000))
+    first = int(path.name.split("-")[2])
+    end = first + path.stat().st_size - 5000
+
+    machine.start()
+
+    assert_whole(archive, machine, 2)
+    timeline = path.name.split("-")[1]
+    assert max(int(each.name.split("-")[3]) for each in archive.objects("log") if timeline in each.name) == end
