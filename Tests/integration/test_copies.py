@@ -408,6 +408,24 @@ def test_nodes_stay_ready_when_another_fails_but_a_spare_does_not(start):
 
 
 @pytest.mark.parametrize("has_autopilot", [True, False])
+def test_a_spare_that_has_never_heard_a_dead_primary_is_not_ready(start, has_autopilot):
+    options = ("--cluster-require-full-coverage", "no", "--cluster-replica-no-failover", "yes")
+    fleet = piloted(start, *options) if has_autopilot else None
+    nodes = list(fleet.nodes) if fleet else by_hand(start, 6, *options)
+    primary, replica = shard_of(nodes)
+    primary.kill()
+
+    (spare,) = fleet.add(1) if fleet else [start("apus", *options, cluster=True)]
+    spare.meet(replica)
+    wait_for(lambda: spare.info()["cluster_state"] == "ok" and replica.id in spare.nodes(), 30)
+
+    # A rolling update would otherwise go on with the replica, which has the last copy.
+    assert "has not heard the owners of all slots" in spare.info()["cluster_ready_obstacle"]
+    primary.start()
+    wait_until_ready(spare)
+
+
+@pytest.mark.parametrize("has_autopilot", [True, False])
 def test_a_silent_replica_with_the_last_copy_is_kept_through_restarts(start, has_autopilot):
     options = ("--cluster-node-timeout", 1500, "--appendonly", "yes")
     fleet = piloted(start, "--cluster-autopilot-replace-after", 1, *options) if has_autopilot else None

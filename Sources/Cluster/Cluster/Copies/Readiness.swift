@@ -1,5 +1,7 @@
 // Counts the true copies of a shard, and tells whether another node may be stopped (docs/internals/copies.md).
 
+internal import ApusProtocol
+
 struct Readiness: Sendable {
     /// The value of `isInStep` that the members were told last.
     private var hasAnnouncedStep = false
@@ -83,6 +85,11 @@ struct Readiness: Sendable {
     private func obstacleAsSpare(_ restart: Restart, _ core: ClusterCore) -> String? {
         let replicas = Dictionary(grouping: core.nodes.indices.filter { core.nodes[$0].isReplica }) {
             core.nodes[$0].replicaOf
+        }
+        // A new node learns the slots of a primary only from that primary, so it sees no shard whose primary is dead.
+        let hasOrphan = replicas.keys.contains { $0.map { !core.nodes[$0].isVotingPrimary } ?? true }
+        if core.slots.assignedCount < slotCount, hasOrphan || core.configuration.autopilot.isOn {
+            return "This node is a spare, and has not heard the owners of all slots"
         }
         // Without an autopilot, most shards show whether one that has no known replica should have one.
         let isReplicated = 2 * replicas.count > core.nodes.shardCount
