@@ -126,6 +126,37 @@ def test_unlogged_changes_of_a_promoted_replica_are_no_loss(start, archive):
     assert catch_up(standby)["status"] == "ok" and contents([standby]) == contents([heir])
 
 
+def test_the_standby_follows_a_single_server_through_many_restarts(start, archive):
+    source = start("apus", *archive.options, "--appendonly", "yes", "--appendfsync", "always")
+    assert source.call("INCR", "n") == 1
+    standby = follow(start, archive)
+
+    # Some of these timelines begin with a takeover, and the later ones without.
+    for count in range(2, 8):
+        archive.catch_up()
+        source.kill()
+        source.start()
+        assert source.call("INCR", "n") == count
+        wait_for_value(b"%d" % count, lambda: standby.call("GET", "n"), 30)
+
+    assert list(archive.path.glob("takeovers/*"))
+    assert catch_up(standby)["copies"] == "1"
+
+
+def test_the_standby_passes_a_failover_right_after_a_full_copy(start, archive):
+    # The source is idle, and its ticks are rare, so only the copy itself can bring a mark in time.
+    source, heir = form(start, 1, *archive.options, "--repl-diskless-sync-delay", 0, "--hz", 1, spares=1)
+    assert source.call("SET", "a", 1) == "OK"
+    standby = follow(start, archive)
+
+    assert heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
+    heir.wait_for_link()
+    assert heir.call("CLUSTER", "FAILOVER") == "OK"
+    wait_for_value(2, lambda: heir.call("INCR", "a"), 30)
+
+    assert catch_up(standby)["copies"] == "1" and standby.call("GET", "a") == b"2"
+
+
 @pytest.mark.parametrize("is_followed", [False, True])
 def test_the_standby_passes_a_primary_that_has_died_before_its_first_note(start, archive, is_followed):
     options = ("--repl-diskless-sync-delay", 0, "--enable-protected-configs", "yes", "--repl-ping-replica-period", 3600)

@@ -104,7 +104,7 @@ package final class Archiver: Sendable {
                         placement: storage.core.partitions.placementCell.rule
                     )
                 },
-                didBegin: { [unowned self] in tendSoon() },
+                requestTending: { [unowned self] in tendSoon() },
                 spool: { [unowned self] in spoolLog() },
                 syncSpool: { [unowned self] in parts.withLock { $0.spool }?.syncLog() }
             )

@@ -85,7 +85,8 @@ final class Marker: ChangeMarker {
     private let clock: LogicalClock
     private let databaseCount: Int
     private let context: @Sendable (_ database: Int) -> MarkContext
-    private let didBegin: @Sendable () -> Void
+    /// Asks the archiver to log the due note now, and not at its next tick.
+    private let requestTending: @Sendable () -> Void
     private let spool: @Sendable () -> Void
     private let syncSpool: @Sendable () -> Void
     /// That of the last mark; 0 if the next bytes need one anyway.
@@ -97,11 +98,13 @@ final class Marker: ChangeMarker {
         owner: String,
         databaseCount: Int,
         context: @escaping @Sendable (_ database: Int) -> MarkContext,
-        didBegin: @escaping @Sendable () -> Void,
+        requestTending: @escaping @Sendable () -> Void,
         spool: @escaping @Sendable () -> Void,
         syncSpool: @escaping @Sendable () -> Void
     ) {
-        (self.clock, self.databaseCount, self.didBegin, self.spool) = (clock, databaseCount, didBegin, spool)
+        (self.clock, self.databaseCount, self.requestTending, self.spool) = (
+            clock, databaseCount, requestTending, spool
+        )
         (self.context, self.syncSpool) = (context, syncSpool)
         state = Mutex(State(owner: owner))
     }
@@ -153,7 +156,7 @@ final class Marker: ChangeMarker {
         state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
         (state.origin, state.serial, state.archivedOffset, state.noteDueTime) = (origin, 0, 0, 0)
         state.definitionsTime = 0
-        didBegin()
+        requestTending()
         return timeline
     }
 
@@ -212,6 +215,8 @@ final class Marker: ChangeMarker {
             state.wantsUpload = true
             requireNote(&state)
         }
+        // The replica may be promoted before the next tick. Without a mark, it would not know its timeline.
+        requestTending()
     }
 
     func follow(record: Bytes) {

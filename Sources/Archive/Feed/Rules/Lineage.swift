@@ -49,10 +49,9 @@ struct Lineage {
     /// Returns the history that counts for the shard of a timeline: that of its primary with the best claim.
     func history(through timeline: TimelineID) -> ShardHistory {
         func rank(_ id: TimelineID) -> (UInt64, Int64, Int64) {
-            (
-                notes[id]?.last { !$0.claim.isEmpty }?.claim.epoch ?? 0, takeovers.start(of: id) ?? 0,
-                origin(of: id)?.time ?? 0
-            )
+            // A primary that restarts needs no new takeover, because it continues a timeline that has one.
+            let takeover = ancestry(of: id).compactMap(takeovers.start).max() ?? 0
+            return (notes[id]?.last { !$0.claim.isEmpty }?.claim.epoch ?? 0, takeover, origin(of: id)?.time ?? 0)
         }
         let root = ancestry(of: timeline).last
         let family = notes.keys.filter { ancestry(of: $0).last == root }
