@@ -13,7 +13,7 @@ RELEASE_FOLDER = "release folder"
 DEBUG_FOLDER = "debug folder"
 #: Outside of a network namespace, two jobs could choose the same free port, or connect to each other's servers.
 PORTS = "ports"
-#: The clients of two chaos tests would take too much CPU time from each other's clusters.
+#: The clients of two swarms in real time would take too much CPU time from each other's clusters.
 CHAOS_CLUSTER = "chaos cluster"
 
 PYTEST = r"(passed|failed|error|skipped).* in "

@@ -28,6 +28,8 @@ class Feature(StrEnum):
     LISTS = "lists"
     TRANSACTIONS = "transactions"
     MESSAGES = "messages"
+    #: The other clients rest during the faults, so that roles change without a write in between.
+    LULLS = "lulls"
 
 
 #: The share of the seeds that draw a feature, if it is not a half. A feature also brings those that it needs.
@@ -41,6 +43,7 @@ FEATURE_SHARES = {
     Feature.LISTS: 0.33,
     Feature.TRANSACTIONS: 0.33,
     Feature.MESSAGES: 0.33,
+    Feature.LULLS: 0.2,
 }
 
 
@@ -100,6 +103,7 @@ class Fault(StrEnum):
     FULL_DISK = "full-disk"
     # Second faults
     AT_ELECTION = "at-election"
+    AT_REJOIN = "at-rejoin"
     AT_COPY = "at-copy"
     AT_MOVE = "at-move"
     AT_WRITE = "at-write"
@@ -141,6 +145,7 @@ _SILENCES = _named("kill restart wipe lose-files old-files power-loss stop parti
 #: For each second fault, the faults that may bring its moment.
 AIMS = {
     Fault.AT_ELECTION: _SILENCES | _named("failover replace-node"),
+    Fault.AT_REJOIN: _SILENCES | _named("failover replace-node resync"),
     Fault.AT_COPY: _named("wipe lose-files old-files resync replace-node add-shard lose-shard promote"),
     Fault.AT_MOVE: _named("move-slots add-shard remove-shard"),
     Fault.AT_WRITE: _named("failover move-slots save kill restart power-loss resync store-outage"),
@@ -166,7 +171,7 @@ BARS: dict[Feature, frozenset[Feature | Fault]] = {
     Feature.ONE_REPLICA: frozenset({Feature.NO_REPLICAS, Fault.LOSE_MAJORITY}),
     Feature.NO_REPLICAS: _named(
         "failover replace-node renew-shard forget lose-majority wipe lose-files old-files minority resync "
-        "at-election at-copy"
+        "at-election at-rejoin at-copy"
     ),
     # The server of the consumer would let keys expire by its own clock.
     Feature.EXPIRY: _named("consume"),

@@ -67,6 +67,23 @@ KNOWN_FAULTS = (
         "lose-cluster",
         definitions=r"a\d+ has other rules for the users metrics",
     ),
+    _known(
+        "A dictionary stops the recovery of a whole cluster.",
+        "lose-cluster",
+        features="search",
+        recovery=r"apus cluster recover has failed .* has not answered for 30 seconds\. No key was changed\.",
+    ),
+    # Regions
+    _known(
+        "If one shard dies before its region, a promotion drops the uploaded writes of the others.",
+        "promote",
+        regions=r"the promotion has dropped \d+ uploaded writes, after one shard had failed first",
+    ),
+    _known(
+        "A former source that is rebuilt takes writes beside its successor.",
+        "lose-standby",
+        recovery="both sides lead: a write on the rebuilt former source gets the reply 0",
+    ),
 )
 
 

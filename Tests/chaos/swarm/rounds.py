@@ -114,18 +114,16 @@ class Rounds:
     def _cause(self, faults: Round) -> tuple[float, float]:
         """Returns the Unix times between which the clients have run without a break."""
         site, start = self._site, time.time()
-        with running(self._clients), self._follower.playing() if self._follower else contextlib.nullcontext():
+        with (
+            running(self._clients),
+            self._follower.playing(self.effects) if self._follower else contextlib.nullcontext(),
+        ):
             self._wait_for_writes()
             self._require_pipeline_runs()
             scene = self._scene(topology.prepare(site, faults.operation))
             if faults.operation not in WITHOUT_CLIENTS:
                 with self._histories.running(scene.layout), self._watching_progress(faults, scene):
-                    with second.aimed(self._with_new_chance(scene), faults.second):
-                        self._overlap(faults, scene)
-                        site.wait_for_health()
-                    site.wait_for_health()
-                    site.note("the cluster is healthy")
-                    self._wait_for_writes()
+                    self._cause_under_load(faults, scene)
         end = time.time()
         if faults.operation in WITHOUT_CLIENTS:
             with second.aimed(self._with_new_chance(scene), faults.second):
@@ -136,6 +134,23 @@ class Rounds:
             self._follower.note_operation(faults.operation, scene.shard)
         self._note_other_failovers(scene)
         return start, end
+
+    def _cause_under_load(self, faults: Round, scene: Scene) -> None:
+        site = self._site
+        try:
+            with second.aimed(self._with_new_chance(scene), faults.second):
+                site.has_lull = Feature.LULLS in site.draw
+                self._overlap(faults, scene)
+                site.wait_for_health()
+            site.has_lull = False
+            site.wait_for_health()
+            site.note("the cluster is healthy")
+            self._wait_for_writes()
+        except (Unsettled, Violation):
+            # Each client would wait for its last reply.
+            site.fleet.save_views()
+            site.fleet.shut_down()
+            raise
 
     def _scene(self, layout: Layout) -> Scene:
         site, effects = self._site, self.effects
@@ -181,7 +196,8 @@ class Rounds:
     def _watching_progress(self, faults: Round, scene: Scene) -> Iterator[None]:
         """In real time, a busy machine stalls any shard. The autopilot's moves and a full shard make writes wait."""
         site, effects = self._site, self.effects
-        if not site.draw.is_in_lockstep or faults.operation in (Fault.ADD_SHARD, Fault.REMOVE_SHARD, Fault.OVERFILL):
+        may_wait = faults.operation in (Fault.ADD_SHARD, Fault.REMOVE_SHARD, Fault.OVERFILL)
+        if may_wait or Feature.LULLS in site.draw or not site.draw.is_in_lockstep:
             yield
             return
         probes = [progress.Probe(site, scene.layout, shard) for shard in scene.layout.shards]
@@ -238,7 +254,14 @@ class Rounds:
         effects.findings += self._check_order(excuses) + self._histories.findings(may_have_evicted)
         further = [(Check.DEFINITIONS, self._definitions.symptoms), *effects.later_checks]
         expected = Expectation(
-            self._ledger, self._cache, self._ballast_digests, may_have_evicted, span, self._follower, further
+            self._ledger,
+            self._cache,
+            self._ballast_digests,
+            may_have_evicted,
+            effects.may_have_gap,
+            span,
+            self._follower,
+            further,
         )
         chance = self._new_chance()
         findings = site.fleet.wait_until(lambda: Inspection(site, expected, chance).findings()) + effects.findings

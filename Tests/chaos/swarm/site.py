@@ -33,6 +33,8 @@ class Site:
         self.nodes = self.fleet.nodes
         #: Whether a small write has got an OOM error. The check of the round resets it.
         self.has_seen_oom = False
+        #: Whether the clients rest.
+        self.has_lull = False
 
     @property
     def running(self) -> list[Server]:

@@ -34,6 +34,7 @@ class Expectation:
     #: The digests of the ballast after it was loaded.
     ballast: Digests
     may_have_evicted: bool
+    may_have_gap: bool
     #: The Unix times between which the clients have run with the faults.
     span: tuple[float, float]
     follower: Follower | None
@@ -144,7 +145,7 @@ class Inspection:
         site, (start, end) = self._site, self._expected.span
         windows = copies.wait_for_archive(site)
         has_gap = not any(first <= start and end <= last for first, last in windows)
-        if has_gap and site.draw.spool_bytes == AMPLE_SPOOL_BYTES:
+        if has_gap and not self._expected.may_have_gap and site.draw.spool_bytes == AMPLE_SPOOL_BYTES:
             yield f"the archive has a gap between {start:.3f} and {end:.3f}: {windows}"
         for moment in sorted(self._chance.uniform(start, end) for _ in range(MOMENTS_PER_ROUND)):
             if not any(first <= moment <= last for first, last in windows):

@@ -23,6 +23,7 @@ class Client(abc.ABC):
     pause_seconds = 0.02
     #: The chance that the client chooses another node after a step.
     moving_share = 0.01
+    takes_lulls = True
 
     def __init__(self, site: Site, name: str) -> None:
         self._site = site
@@ -37,6 +38,8 @@ class Client(abc.ABC):
         """Takes steps until `stop` is set. The last step ends with its reply, and the connection stays open."""
         tiring = time.monotonic() + BUSY_SECONDS
         while not stop.wait(self.pause_seconds * (1 if time.monotonic() < tiring else 10)):
+            if self._site.has_lull and self.takes_lulls:
+                continue
             try:
                 self._wire = self._wire or self._connect()
                 self._step(self._wire)

@@ -38,7 +38,8 @@ def consume(scene: Scene) -> None:
     def symptoms() -> Iterator[str]:
         copies.wait_for_archive(site)
         if problem := consumer.follow(PATIENCE_SECONDS, "--to", "latest"):
-            yield problem
+            if not scene.effects.may_have_gap:
+                yield problem
         elif text := difference(data_of(site).digests, read_digests(target)):
             yield f"the consumer {text}"
 

@@ -6,13 +6,15 @@ import time
 from fleet import remove
 from layout import row_of
 from servers import Server, Unsettled
+from swarm.catalog import Feature
 from swarm.faults.blows import kill_under_load, last
 from swarm.faults.scene import Scene
 from swarm.findings import Check
 
 DATA_FILES = ("appendonlydir", "dump.rdb")
+SPOOL = "archive-spool"
 #: The files that a node can lose apart from the others.
-PARTS = (DATA_FILES, DATA_FILES, ("nodes.conf",), ("nodes.conf.shared",), ("archive-spool",), ("tier",))
+PARTS = (DATA_FILES, DATA_FILES, ("nodes.conf",), ("nodes.conf.shared",), (SPOOL,), ("tier",))
 CLONE_SECONDS = 4
 
 
@@ -26,7 +28,9 @@ def wipe(scene: Scene, node: Server) -> None:
 
 def lose_files(scene: Scene, node: Server) -> None:
     kill_under_load(scene, node, node.kill)
-    delete(scene, node, scene.chance.choice(PARTS))
+    delete(scene, node, names := scene.chance.choice(PARTS))
+    if SPOOL in names:
+        _adopt_archive(scene, node)
     last(scene)
     node.start()
 
@@ -47,7 +51,15 @@ def old_files(scene: Scene, node: Server) -> None:
     time.sleep(scene.chance.choice([0.1, 1, 3]))
     scene.note(f"{node} restarts with the older folder {copy}")
     scene.site.fleet.replace_folder(node, copy)
+    _adopt_archive(scene, node)
     node.start()
+
+
+def _adopt_archive(scene: Scene, node: Server) -> None:
+    """A member without its own spool counts as a clone. This is the remedy of docs/archive.md."""
+    if Feature.ARCHIVE in scene.site.draw:
+        (node.folder / SPOOL).mkdir(exist_ok=True)
+        (node.folder / SPOOL / "adopt").touch()
 
 
 def clone(scene: Scene) -> None:

@@ -25,6 +25,7 @@ class Visitor(Client):
 
     pause_seconds = 0.05
     moving_share = 0.2
+    takes_lulls = False
 
     def __init__(self, site: Site) -> None:
         super().__init__(site, "changing databases")

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from fleet import retry
-from servers import Unsettled, Violation
+from servers import Server, Unsettled, Violation
 from settings import PORT
 from swarm.checks.copies import wait_for_archive
 from swarm.clients.client import Client, running
@@ -68,7 +68,8 @@ def promote(scene: Scene) -> None:
     assert standby
     wait_for_present(standby)
     with _appending(scene, source, standby) as (old, new):
-        with _region_away(scene) if chance.random() < 0.8 else contextlib.nullcontext():
+        first = scene.shard.members if chance.random() < 0.3 else ()
+        with _region_away(scene, first) if chance.random() < 0.8 else contextlib.nullcontext():
             failed_at = time.time()
             output = repair(scene, standby, chance.choice(standby.running), "promote")
             promoted_at = time.time()
@@ -79,7 +80,8 @@ def promote(scene: Scene) -> None:
     found = list(late_writes(old, max(promoted_at, returned_at) + FENCE_SECONDS))
     kept_until = datetime.fromisoformat(re.findall(r"up to (\S+Z)", output)[-1]).timestamp() - 0.1
     if dropped := [each for each in old if each.lengths and kept_until < each.end < failed_at - UPLOAD_SECONDS]:
-        found.append(f"the promotion has dropped {len(dropped)} uploaded writes, beginning with {dropped[0]}")
+        cause = "after one shard had failed first" if first else f"beginning with {dropped[0]}"
+        scene.report(Check.REGIONS, f"the promotion has dropped {len(dropped)} uploaded writes, {cause}")
     kept = [each if each.end < kept_until else replace(each, lengths=()) for each in old]
     _report(scene, [*found, *violations(kept, new, _lists(standby))])
 
@@ -113,7 +115,8 @@ def lose_standby(scene: Scene) -> None:
         disasters.recover(scene, follower, (survivors or follower.running)[0])
     with follower.gateway() as wire:
         if not str(reply := wire.call("DEL", "refused")).startswith(("READONLY", "LOADING")):
-            raise Violation(f"both sides lead: a write on the recovered side gets the reply {reply}")
+            side = f"{'recovered' if survivors else 'rebuilt'} {'former source' if is_switched else 'standby'}"
+            raise Violation(f"both sides lead: a write on the {side} gets the reply {reply}")
     follow_again(follower)
     if found := differences(follower, data_of(leader).digests):
         raise Violation(f"after its recovery, {found[0]}")
@@ -152,9 +155,8 @@ def _appending(scene: Scene, *sites: Site) -> Iterator[tuple[list[Append], list[
 
 
 @contextlib.contextmanager
-def _region_away(scene: Scene) -> Iterator[None]:
+def _region_away(scene: Scene, first: Sequence[Server]) -> Iterator[None]:
     """The nodes stand still. A kill could leave a shard without its data, which is a disaster of its own."""
-    first = scene.shard.members if scene.chance.random() < 0.3 else ()
     with holding(scene, [*first, *(node for node in scene.site.running if node not in first)]) as nodes:
         for index, node in enumerate(nodes):
             if first and index == len(first):

@@ -24,6 +24,8 @@ class Effects:
     read_bytes: int = 0
     #: Whether a shard was made to refuse or evict for lack of memory.
     is_full: bool = False
+    #: Whether a spool had no room. The archive then has a gap, because writes never wait for it.
+    may_have_gap: bool = False
     #: The names of the nodes that a disruption has hit, and of the primaries that were replaced.
     failed_nodes: set[str] = field(default_factory=set)
     #: Those of the failed nodes that may have missed their heartbeats.

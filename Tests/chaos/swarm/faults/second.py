@@ -44,6 +44,7 @@ def _moment(scene: Scene, fault: Fault) -> tuple[str, int]:
     members = "|".join(node.name for node in scene.shard.members)
     return {
         Fault.AT_ELECTION: ("a* log *has won the election and is a primary*", 1),
+        Fault.AT_REJOIN: ("a* log *Partial resynchronization request * accepted*", scene.chance.randint(1, 2)),
         Fault.AT_COPY: (
             "* log *@(BGSAVE for SYNC|Full resync from|Loading DB in memory|The standby copies all data)*",
             scene.chance.randint(1, 3),

@@ -7,6 +7,7 @@ from servers import Server
 from settings import NODE_TIMEOUT_SECONDS
 from swarm.checks.progress import takes_writes
 from swarm.faults.blows import last
+from swarm.faults.files import SPOOL
 from swarm.faults.scene import Scene
 from swarm.findings import Check
 from worlds.virtual import DiskCall
@@ -15,7 +16,7 @@ from worlds.virtual import DiskCall
 LASTING_SHARE = 0.15
 RELIEF_SECONDS = 10 * NODE_TIMEOUT_SECONDS
 #: The beginnings of the names of a node's files. The empty one stands for all.
-PARTS = ("", "", "", "appendonlydir", "archive-spool", "nodes.conf", "tier")
+PARTS = ("", "", "", "appendonlydir", SPOOL, "nodes.conf", "tier")
 CALLS = (DiskCall.SYNC, DiskCall.SYNC | DiskCall.WRITE, DiskCall.OPEN, DiskCall.RENAME, ~DiskCall(0))
 
 
@@ -37,6 +38,7 @@ def full_disk(scene: Scene, node: Server) -> None:
     """The disk fills up in the middle of a write. Sometimes the node is killed before it has room again."""
     part = scene.chance.choice(PARTS)
     scene.note(f"there is no room for {part}*")
+    scene.effects.may_have_gap |= SPOOL.startswith(part)
     # As in Redis, a replica that cannot write its log ends, and so does a node that cannot save nodes.conf.
     with node.restarted_after_errors():
         with scene.lockstep.full_disk(f"{node.folder}/{part}", free_bytes=scene.chance.randrange(20_000)):

@@ -10,6 +10,7 @@ from servers import Unsettled
 from swarm.catalog import DISASTERS, Fault
 from swarm.checks.digests import Digests
 from swarm.clients.client import running
+from swarm.faults.scene import Effects
 from swarm.site import Site
 from swarm.standby.bank import Audits, Bank, Transfers
 from swarm.standby.copy_budget import CopyBudget
@@ -41,7 +42,7 @@ class Follower:
         self.site.shorten_node_timeout()
 
     @contextlib.contextmanager
-    def playing(self) -> Iterator[None]:
+    def playing(self, effects: Effects) -> Iterator[None]:
         """Runs the bank and the standby's own faults, while the caller causes those of the source."""
         self._bank = next(self._banks)
         clients = [Transfers(self._source, self._bank), Audits(self.site, self._bank)]
@@ -50,6 +51,8 @@ class Follower:
                 own_faults = operator.submit(self._cause_faults)
                 yield
             own_faults.result()
+            if effects.may_have_gap:
+                self._follow_again()
             wait_for_present(self.site)
             self.site.fleet.wait_until(self._require_audit)
         self._unanswered = [finding.symptom for client in clients for finding in client.take_findings()]
@@ -57,8 +60,8 @@ class Follower:
     def note_operation(self, operation: Fault | None, shard: Shard) -> None:
         """Some operations change data without the log, so the standby may need a new copy."""
         if operation in DISASTERS:
-            follow_again(self.site)
-        if operation in DISASTERS | {Fault.LOSE_STANDBY, Fault.PROMOTE}:
+            self._follow_again()
+        if operation in (Fault.LOSE_STANDBY, Fault.PROMOTE):
             self._copies.accept(wait_for_present(self.site))
         if operation is Fault.ROLLBACK:
             self._copies.allow_for_rollback(shard)
@@ -73,6 +76,10 @@ class Follower:
         with self.site.gateway("app") as wire:
             if not str(reply := wire.call("SET", "refused", 1)).startswith("READONLY"):
                 yield f"a write on the standby gets the reply {reply}"
+
+    def _follow_again(self) -> None:
+        follow_again(self.site)
+        self._copies.accept(wait_for_present(self.site))
 
     def _cause_faults(self) -> None:
         for _ in range(FAULTS_PER_ROUND):
