@@ -114,6 +114,28 @@ def test_only_the_successor_publishes_a_commit_that_a_failover_takes_back(cluste
     assert_hears(subscriber, "rpush", "committed")
 
 
+@pytest.mark.parametrize("way", ["command", "shutdown"])
+def test_a_planned_failover_waits_for_the_messages_of_a_commit(start, workers, way):
+    options = ("--appendonly", "yes", "--appendfsync", "always", "--shutdown-on-sigterm", "failover")
+    cluster = Cluster([start_member(start, *options, workers=workers) for _ in range(6)])
+    with cluster.connections:
+        transaction, subscriber = decide(cluster, "MULTI")
+        participant, successor = transaction.participant, cluster.replica(1)
+        wait_for(lambda: states(successor), what="the successor has the intent")
+        participant.call("DEBUG", "AOF-FLUSH-SLEEP", 2_000_000)
+        # The replies of the participant wait for its disk from now on.
+        cluster.connect(participant).send(command("CLIENT", "UNPAUSE"))
+        wait_for(lambda: not states(successor), what="the successor has the commit")
+
+        if way == "command":
+            assert successor.call("CLUSTER", "FAILOVER") == "OK"
+        else:
+            participant.process.terminate()
+
+        cluster.wait_for_promotion(1)
+        assert_hears(subscriber, "rpush", "committed")
+
+
 class TestFullDisk:
     @pytest.fixture
     def cluster(self, start, workers):

@@ -92,12 +92,14 @@ extension Node {
     }
 
     /// Reports the offset after the last change before the pause. Long commands that began before the pause may still
-    /// change data, so the report waits for them.
+    /// change data, so the report waits for them. It also waits for the messages of commits, which a replica would drop.
     private func reportPausedOffset(_ executor: Executor, _ report: @escaping @Sendable (UInt64) -> Void) {
         guard core.conditions.current.pauses[.failover] != nil else { return }
         var offset: Int64?
         _ = executor.withAllValues { offset = storage.changeLog.endOffset }
-        guard let offset else {
+        // A failover is the remedy for a disk that has failed, so it does not wait for that disk.
+        let awaitsMessages = core.messageGate.isClosed && !executor.worker.hasUnsavedChanges
+        guard let offset, !awaitsMessages else {
             return executor.maintainer.afterNextTick { $0.worker.node.reportPausedOffset($0, report) }
         }
         report(UInt64(clamping: offset))

@@ -77,11 +77,16 @@ extension Node {
 
     /// Waits until the replicas have all changes, or until the deadline. All partitions must be locked.
     private func waitForReplicas(_ plan: PlannedShutdown, _ executor: Executor) {
-        guard !areReplicasCurrent, executor.now < plan.deadline else { return finish(plan, executor) }
+        guard !isReady(for: plan), executor.now < plan.deadline else { return finish(plan, executor) }
         // A long command that had begun before the pause may have changed data in the meantime, so the replicas are
         // checked again after the wait.
         replication.askForOffsets()
-        wait(plan, until: plan.deadline, for: { $0.areReplicasCurrent }, executor) { $0.waitForReplicas(plan, $1) }
+        wait(plan, until: plan.deadline, for: { $0.isReady(for: plan) }, executor) { $0.waitForReplicas(plan, $1) }
+    }
+
+    /// A failover also waits for the messages of commits, which this node would drop as a replica.
+    private func isReady(for plan: PlannedShutdown) -> Bool {
+        areReplicasCurrent && !(plan.options.contains(.failover) && core.messageGate.isClosed)
     }
 
     /// Runs `next` on the first worker with all partitions locked when `condition` is true or at `deadline`.
