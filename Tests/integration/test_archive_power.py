@@ -1,5 +1,6 @@
 """After a loss of power, the archive has all changes that the node has, and a standby goes on."""
 
+import contextlib
 import os
 import pathlib
 import random
@@ -12,6 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crash"))
 from archives import Archive, status  # noqa: E402
 from disk import Disk  # noqa: E402
 from gateways import fields  # noqa: E402
+from nodes import preloading  # noqa: E402
 from standbys import catch_up, commands, lines  # noqa: E402
 from wire import wait_for, wait_for_value  # noqa: E402
 
@@ -156,3 +158,113 @@ def test_zeros_in_place_of_the_log_are_not_uploaded(start, archive):
     assert_whole(archive, machine, 2)
     timeline = path.name.split("-")[1]
     assert max(int(each.name.split("-")[3]) for each in archive.objects("log") if timeline in each.name) == end
+
+
+class SickSpool:
+    """A server whose spool has syncs that hang or fail on request (`sick_syncs.c`)."""
+
+    def __init__(self, start, archive, *options):
+        self.controls = archive.folder / "controls"
+        self.controls.mkdir()
+        self.node = start("apus", *archive.options, "--enable-protected-configs", "yes", *options, start=False)
+        self.call, self.spool = self.node.call, self.node.folder / "archive-spool"
+        source = pathlib.Path(__file__).with_name("sick_syncs.c").read_text()
+        self.node.start(env=preloading(source, archive.folder) | {"SICK_SYNCS": str(self.controls)})
+        self.call("INCR", "n")
+        archive.catch_up()
+
+    @contextlib.contextmanager
+    def hanging(self):
+        (self.controls / "hang").touch()
+        try:
+            self.call("INCR", "n")
+            wait_for((self.controls / "hanging").exists, what="a sync hangs")
+            yield
+        finally:
+            (self.controls / "hang").unlink()
+
+
+def test_a_slow_sync_makes_no_gap(start, archive):
+    sick = SickSpool(start, archive)
+
+    def spooled_megabytes():
+        return sum(path.stat().st_size for path in sick.spool.glob("open+*")) // 1_000_000
+
+    with sick.hanging(), sick.node.wire() as wire:
+        for _ in range(80):
+            wire.call("SET", "large", bytes(1_000_000))
+        wait_for(lambda: spooled_megabytes() >= 80, what="the spool takes the log during the sync")
+
+    assert_whole(archive, sick, 2)
+
+
+def test_a_hung_spool_does_not_stop_the_append_only_file(start, archive):
+    sick = SickSpool(start, archive, *EVERY_SECOND)
+
+    with sick.hanging(), sick.node.wire() as wire:
+        for count in 3, 4:
+            assert wire.pipeline([("INCR", "n"), ("WAITAOF", 1, 0, 0)]) == [count, [1, 0]]
+        sick.node.wait_for_log("A sync of the archive's spool takes more than two seconds")
+
+    assert_whole(archive, sick, 4)
+
+
+@pytest.mark.parametrize("options", [(), ("--save", "3600 1"), EVERY_SECOND], ids=["no files", "snapshot", "everysec"])
+def test_a_hung_spool_does_not_stop_a_shutdown(start, archive, options):
+    sick = SickSpool(start, archive, *options)
+
+    with sick.hanging():
+        sick.node.stop(seconds=60)
+
+    assert sick.node.process.returncode == 0
+    assert "The archive may lack the last changes" in sick.node.log()
+
+
+def test_the_archive_is_switched_off_while_its_spool_hangs(start, archive):
+    sick = SickSpool(start, archive)
+
+    with sick.hanging():
+        assert sick.call("CONFIG", "SET", "archive-url", "") == "OK"
+        sick.node.wait_for_log("A sync of the archive's spool takes more than two seconds")
+        assert sick.call("INCR", "n") == 3
+
+    wait_for(lambda: "timeline" not in (sick.spool / "position").read_text(), what="the spool forgets the log")
+    sick.call("CONFIG", "SET", "archive-url", archive.url)
+    archive.catch_up()
+    assert archive.restore(start("apus")).call("GET", "n") == b"3"
+
+
+def test_a_piece_whose_sync_has_failed_leaves_the_spool(start, archive):
+    sick = SickSpool(start, archive)
+    (sick.controls / "fail").touch()
+    wait_for(lambda: sick.call("INCR", "n") and status(sick.node)["archive_gaps"] != "0", what="the gap is known")
+    archive.catch_up()
+
+    sick.node.stop()
+
+    assert not list(sick.spool.glob("open+*"))
+
+
+def test_an_old_piece_does_not_lower_the_position(start, archive):
+    machine = begin(start, archive, *ALWAYS)
+    spool = machine.node.folder / "archive-spool"
+    machine.hold_log()
+    machine.call("INCR", "n")
+    old = {path: path.read_bytes() for path in spool.glob("open+*")}
+    assert old
+    machine.call("INCR", "n")
+    machine.node.stop()
+
+    def own():
+        return [line for line in (spool / "position").read_text().splitlines() if line.startswith("own ")]
+
+    [before] = own()
+    for path, content in old.items():
+        path.write_bytes(content)
+
+    # A replica without a primary begins no timeline, so only the old piece can change the position.
+    machine.node.options += ["--replicaof", "127.0.0.1", str(machine.node.port)]
+    machine.start()
+
+    assert not list(spool.glob("open+*"))
+    assert own() == [before]

@@ -36,11 +36,12 @@ extension Archiver {
 
     /// Returns false if the system refuses a thread.
     func startThreads(_ spool: Spool, _ site: SpoolSite) -> Bool {
-        lanes.start(storage.lifecycle) { [self] in send($0.run(at: site)) }
+        syncThread.start(storage.lifecycle) { [self] in runRound(isRequested: $0) }
+            && lanes.start(storage.lifecycle) { [self] in send($0.run(at: site)) }
             && storage.lifecycle.start("archive-spool", interrupt: spoolAlarm.ring) { [self] in
                 while !storage.lifecycle.hasEnded {
                     spoolLog()
-                    spool.publish()
+                    if spool.hasUnpublished { syncThread.wake() }
                     let spooled = spool.takeNew()
                     send(.tick(facts(hasConsent: site.hasConsent), spooled: spooled))
                     spoolAlarm.wait(milliseconds: 50)
@@ -71,9 +72,20 @@ extension Archiver {
         return facts
     }
 
+    /// Must be called before the notes that name the definitions are published.
+    func storeDefinitions(in spool: Spool) {
+        while let (name, definitions) = parts.withLock({ $0.definitions.popFirst() }) {
+            do { try spool.add(definitions.encoded, as: name) } catch {
+                parts.withLock { $0.definitionsVersion = nil }
+            }
+        }
+    }
+
     /// Moves the new log into the spool.
     func spoolLog() {
         spooler.withLock { spooler in
+            isSpooling.store(true, ordering: .relaxed)
+            defer { isSpooling.store(false, ordering: .relaxed) }
             let present = parts.withLock { parts in
                 defer { parts.mustSeal = false }
                 return parts
@@ -82,11 +94,7 @@ extension Archiver {
             let (taken, own) = log.withEnd { (marker.take(upTo: $0, in: $1), marker.ownTimeline(in: $1)) }
             // After the end, the log may have a part of an aborted script.
             guard !storage.lifecycle.hasEnded else { return }
-            for (name, definitions) in parts.withLock({ exchange(&$0.definitions, with: [:]) }) {
-                do { try spool.add(definitions.encoded, as: name) } catch {
-                    parts.withLock { $0.definitionsVersion = nil }
-                }
-            }
+            if parts.withLock({ !$0.definitions.isEmpty }), spool.awaitSyncs() { storeDefinitions(in: spool) }
             spooler?.settings = present.settings
             for stretch in taken.stretches { spooler?.write(stretch) }
             if let time = taken.time,

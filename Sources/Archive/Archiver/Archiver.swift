@@ -44,6 +44,10 @@ package final class Archiver: Sendable {
         /// Those that are not in the spool yet.
         var definitions: [ObjectName: Definitions] = [:]
         var mustSeal = false
+        /// Whether the sync thread has yet to switch the archive off.
+        var isStopping = false
+        /// Whether the last bounded wait for a sync has ended without it.
+        var isSyncLate = false
         var threadFailure: String?
     }
 
@@ -51,9 +55,12 @@ package final class Archiver: Sendable {
     unowned let host: any ArchiverHost
     let parts: Mutex<Parts>
     let rules = Mutex(ArchiveState(at: ArchiveInstant(steady: 0, logical: 0)))
-    /// Held while the disk is written, so no worker takes it, except to start and to stop. It comes before all other locks.
+    /// Held while the disk is written, so no worker takes it, except to start. It comes before all other locks.
     let spooler = Mutex<Spooler?>(nil)
+    /// Whether a thread holds `spooler` in `spoolLog`.
+    let isSpooling = Atomic(false)
     let spoolAlarm = Alarm()
+    let syncThread = SyncThread()
     let lanes = JobLanes()
 
     package init(_ storage: Storage, host: any ArchiverHost) {
@@ -105,8 +112,8 @@ package final class Archiver: Sendable {
                     )
                 },
                 requestTending: { [unowned self] in tendSoon() },
-                spool: { [unowned self] in spoolLog() },
-                syncSpool: { [unowned self] in parts.withLock { $0.spool }?.syncLog() }
+                spool: { [unowned self] in saveLog($0) },
+                syncSpool: { [unowned self] in syncLog($0) }
             )
             log.keep(executor)
             log.setMarker(marker)
@@ -139,7 +146,8 @@ package final class Archiver: Sendable {
         return new.position
     }
 
-    private func stop(_ marker: Marker) {
+    /// Thread: as for `runRound`.
+    func stop(_ marker: Marker) {
         spoolLog()
         spooler.withLock { spooler in
             parts.withLock { parts in
@@ -150,17 +158,19 @@ package final class Archiver: Sendable {
         }
         marker.end()
         log.setMarker(nil)
+        parts.withLock { $0.isStopping = false }
+        storage.core.wake(workers: log.readingWorkers)
     }
 
-    /// Uploads the end of the log, unless the store is away or slow. No change may follow.
+    /// Uploads the end of the log, unless the disk or the store is away or slow. No change may follow.
     package func finish() {
         guard let spool = parts.withLock({ $0.marker == nil ? nil : $0.spool }) else { return }
         clock.observe(clock.time() + LogicalClock.step)
         sealSoon()
-        spoolLog()
-        spool.publish()
-        spoolAlarm.ring()
         let deadline = Clock.steadyMilliseconds() + 5000
+        guard requestRound(givesUp: { Clock.steadyMilliseconds() >= deadline }) else {
+            return storage.log.warning("The archive may lack the last changes, because its spool is not synced in time")
+        }
         while !spool.isEmpty, rules.withLock({ $0.canUpload }),
             Clock.steadyMilliseconds() < deadline
         { usleep(2000) }
@@ -194,9 +204,13 @@ package final class Archiver: Sendable {
 
     /// Called at each tick.
     package func adopt(_ configuration: Configuration, _ executor: Executor) {
-        let (marker, isLoaded) = parts.withLock { ($0.marker, $0.isLoaded) }
+        let (marker, isLoaded, isStopping) = parts.withLock { ($0.marker, $0.isLoaded, $0.isStopping) }
+        guard !isStopping else { return }
         guard !configuration.archive.url.isEmpty else {
-            if let marker { stop(marker) }
+            if marker != nil {
+                parts.withLock { $0.isStopping = true }
+                syncLog(.bounded)
+            }
             if rules.withLock({ $0.hasDiskFailure }) { send(.diskFailed(nil)) }
             return
         }

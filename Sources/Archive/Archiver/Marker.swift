@@ -87,8 +87,8 @@ final class Marker: ChangeMarker {
     private let context: @Sendable (_ database: Int) -> MarkContext
     /// Asks the archiver to log the due note now, and not at its next tick.
     private let requestTending: @Sendable () -> Void
-    private let spool: @Sendable () -> Void
-    private let syncSpool: @Sendable () -> Void
+    private let spool: @Sendable (ArchiveWait) -> Void
+    private let syncSpool: @Sendable (ArchiveWait) -> Void
     /// That of the last mark; 0 if the next bytes need one anyway.
     private let markedTime = Atomic<Int64>(0)
     private let state: Mutex<State>
@@ -99,8 +99,8 @@ final class Marker: ChangeMarker {
         databaseCount: Int,
         context: @escaping @Sendable (_ database: Int) -> MarkContext,
         requestTending: @escaping @Sendable () -> Void,
-        spool: @escaping @Sendable () -> Void,
-        syncSpool: @escaping @Sendable () -> Void
+        spool: @escaping @Sendable (ArchiveWait) -> Void,
+        syncSpool: @escaping @Sendable (ArchiveWait) -> Void
     ) {
         (self.clock, self.databaseCount, self.requestTending, self.spool) = (
             clock, databaseCount, requestTending, spool
@@ -247,8 +247,8 @@ final class Marker: ChangeMarker {
 
     func advanceTime() { clock.observe(clock.time() + LogicalClock.step) }
 
-    func save() { spool() }
-    func sync() { syncSpool() }
+    func save(_ wait: ArchiveWait) { spool(wait) }
+    func sync(_ wait: ArchiveWait) { syncSpool(wait) }
 
     // MARK: For the archiver
 

@@ -39,7 +39,12 @@ final class Spool: Sendable {
         var (waitingCount, partCount) = (0, 0)
         var held: [ObjectName] = []
         var logByteCount = 0
+        /// When each call of `syncing` that still runs began.
+        var syncStarts: [Int64] = []
     }
+
+    /// Syncs that take longer are stalled. This is well below the time after which the `Marker` drops log.
+    private static let stallMilliseconds: Int64 = 500
 
     /// The spool leaves so much of the disk to the node's other files.
     private static let spareByteCount = 32 << 20
@@ -92,7 +97,8 @@ final class Spool: Sendable {
     }
 
     var logByteCount: Int { state.withLock { $0.logByteCount } }
-    var hasWaitingLog: Bool { state.withLock { $0.waitingCount > 0 } }
+    var hasWaitingLog: Bool { state.withLock { $0.waitingCount > 0 || !$0.sealed.isEmpty } }
+    var hasUnpublished: Bool { state.withLock { !$0.sealed.isEmpty || $0.position != nil } }
     var isEmpty: Bool { state.withLock { $0.waitingCount + $0.partCount == 0 } }
 
     /// Returns a descriptor.
@@ -118,8 +124,10 @@ final class Spool: Sendable {
     }
 
     func add(_ content: [UInt8], as name: ObjectName, isHeld: Bool = false) throws(SystemError) {
-        try Files.replace(path(of: name, isHeld: isHeld), with: content, mode: 0o600)
-        list(name, isHeld: isHeld)
+        try syncing { () throws(SystemError) in
+            try Files.replace(path(of: name, isHeld: isHeld), with: content, mode: 0o600)
+            list(name, isHeld: isHeld)
+        }
     }
 
     private func move(_ source: String, to name: ObjectName, isHeld: Bool) throws(SystemError) {
@@ -192,9 +200,35 @@ final class Spool: Sendable {
     /// Returns when the log so far would survive a loss of power. `publish` reports a failure.
     func syncLog() {
         for file in state.withLock({ $0.openFiles }) {
-            try? file.syncContent()
-            file.syncName()
+            syncing {
+                try? file.syncContent()
+                file.syncName()
+            }
         }
+    }
+
+    /// Waits for the running syncs of other threads. Returns false if they are stalled: a further one would be, too.
+    func awaitSyncs() -> Bool {
+        let now = Clock.steadyMilliseconds()
+        while let start = state.withLock({ $0.syncStarts.min() }) {
+            guard Clock.steadyMilliseconds() - min(start, now) < Self.stallMilliseconds else { return false }
+            usleep(200)
+        }
+        return true
+    }
+
+    /// Whether all sealed pieces are stored, or have failed.
+    var isSettled: Bool { state.withLock { $0.sealed.isEmpty && $0.syncStarts.isEmpty } }
+
+    private func syncing<Failure>(_ body: () throws(Failure) -> Void) throws(Failure) {
+        let start = Clock.steadyMilliseconds()
+        state.withLock { $0.syncStarts.append(start) }
+        defer {
+            state.withLock { state in
+                if let index = state.syncStarts.firstIndex(of: start) { state.syncStarts.remove(at: index) }
+            }
+        }
+        try body()
     }
 
     /// Leaves a piece to the next `publish`, so that the caller does not wait for the disk.
@@ -212,7 +246,9 @@ final class Spool: Sendable {
     func note(_ position: SpoolPosition) { state.withLock { $0.position = position } }
 
     /// Syncs the sealed pieces and the position, and then makes the pieces objects. So a restart knows of all uploads.
-    func publish() {
+    func publish() { syncing(publishInOrder) }
+
+    private func publishInOrder() {
         publishing.withLock { _ in
             let (sealed, position) = state.withLock { (exchange(&$0.sealed, with: []), $0.position.take()) }
             let stored = sealed.filter { piece in
@@ -240,7 +276,11 @@ final class Spool: Sendable {
     func takeFailure() -> SystemError? { state.withLock { $0.failure.take() } }
 
     private func store(_ piece: Sealed) throws(SystemError) {
-        try piece.file?.syncContent()
+        do { try piece.file?.syncContent() } catch {
+            // The kernel may have dropped some of the bytes, so a restart must not upload the file.
+            if let file = piece.file { Files.remove(file.path) }
+            throw error
+        }
         if let notes = piece.notes { try add(notes.content, as: notes.name, isHeld: piece.isHeld) }
         if let file = piece.file {
             try move(file.path, to: piece.name, isHeld: piece.isHeld)

@@ -48,6 +48,10 @@ struct Spooler {
     private var segment: Segment?
     /// Whether the position has a lineage that its file lacks.
     private var hasNewLineage = false
+    /// Whether `init` completes the files of the last process, which may be older than the position.
+    private var isRecovering = true
+    /// The notes of the sealed pieces of this timeline that a stalled disk has yet to store.
+    private var pendingNotes: [Note] = []
     private var sealedAt = Clock.steadyMilliseconds()
 
     /// Completes the segments that the last process has left open.
@@ -65,6 +69,7 @@ struct Spooler {
             segment = try Self.segment(at: file.path, file.name, isOwn: !file.isHeld)
             close()
         }
+        isRecovering = false
         try position.save(in: spool)
     }
 
@@ -97,7 +102,10 @@ struct Spooler {
 
     mutating func write(_ stretch: Stretch) {
         if !stretch.continues { close() }
+        if spool.isSettled, !spool.hasFailure { pendingNotes = [] }
         if let failure = spool.takeFailure() {
+            let notes = exchange(&pendingNotes, with: [])
+            segment?.notes.insert(contentsOf: notes, at: 0)
             lose("\(failure)")
         } else if loss != nil, spool.logByteCount <= settings.spoolByteLimit / 2, (try? spool.requireRoom()) != nil {
             loss = nil
@@ -136,7 +144,7 @@ struct Spooler {
     mutating func takeLoss() -> String? { exchange(&recentLoss, with: loss) }
 
     mutating func sealIfDue(isUrgent: Bool) {
-        // While the store is away, fewer and larger objects are uploaded sooner afterwards.
+        // While the store or the disk is away, fewer and larger objects are uploaded sooner afterwards.
         let interval = spool.hasWaitingLog ? max(settings.intervalMilliseconds, 60_000) : settings.intervalMilliseconds
         if isUrgent || Clock.steadyMilliseconds() - sealedAt >= interval { seal() }
     }
@@ -144,7 +152,7 @@ struct Spooler {
     /// The next bytes that count follow a mark.
     mutating func close(forgettingLog: Bool = false) {
         seal()
-        segment = nil
+        (segment, pendingNotes) = (nil, [])
         guard forgettingLog else { return spool.publish() }
         position.forgetLog()
         save()
@@ -220,10 +228,11 @@ struct Spooler {
         updatePosition()
         spool.seal(Spool.Sealed(name: open.name, isHeld: !open.isOwn, file: open.file, notes: notes), at: position)
         guard notes != nil else { return }
+        guard spool.awaitSyncs() else { return pendingNotes += open.notes }
         // A restart would not find the note of a mark that lies in two files.
         spool.publish()
         // The next segment tries the notes again.
-        if spool.hasFailure { segment?.notes = open.notes }
+        if spool.hasFailure { segment?.notes = exchange(&pendingNotes, with: []) + open.notes }
     }
 
     private mutating func save() {
@@ -235,7 +244,15 @@ struct Spooler {
     private mutating func updatePosition() {
         guard let segment else { return }
         position.time = max(position.time, segment.time)
+        if isRecovering, isBehindPosition(segment) { return }
         // During a loss, the log ends beyond anything that the archive will get.
         position.own = segment.isOwn ? (segment.timeline, segment.offsets.upperBound + (loss == nil ? 0 : 1)) : nil
+    }
+
+    /// Whether the position knows of later log. To lower the position would hide a gap.
+    private func isBehindPosition(_ segment: Segment) -> Bool {
+        if let own = position.own, own.timeline == segment.timeline { return own.end >= segment.offsets.upperBound }
+        let timelines = position.lineages.map(\.timeline)
+        return timelines.last != segment.timeline && timelines.contains(segment.timeline)
     }
 }

@@ -96,7 +96,7 @@ extension AppendOnlyFile {
     /// A restart must not find changes in the file that the archive lacks.
     private func saveArchive(before steps: [Step]) {
         guard let marker = storage.changeLog.marker else { return }
-        marker.save()
+        marker.save(archiveWait)
         disk.owesArchiveSync = true
         // The kernel may store a write before its sync, so with `always` the archive's sync comes before the write.
         // The other steps sync the file themselves.
@@ -104,7 +104,12 @@ extension AppendOnlyFile {
         if !hasOnlyWrites || policy.withLock({ $0 }) == .always && !skipsSync { syncArchive() }
     }
 
-    private func syncArchive() { if exchange(&disk.owesArchiveSync, with: false) { storage.changeLog.marker?.sync() } }
+    private func syncArchive() {
+        if exchange(&disk.owesArchiveSync, with: false) { storage.changeLog.marker?.sync(archiveWait) }
+    }
+
+    /// Only `always` holds the replies meanwhile. Otherwise acknowledged changes would pile up in memory.
+    private var archiveWait: ArchiveWait { policy.withLock { $0 } == .always ? .unbounded : .bounded }
 
     /// Whether `no-appendfsync-on-rewrite` applies now.
     private var skipsSync: Bool {

@@ -256,10 +256,10 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package var isArchived: Bool { marker != nil }
 
     /// Called before a snapshot gets its name. A restart must not find changes in it that the archive lacks.
-    func secureArchive() {
+    func secureArchive(_ wait: ArchiveWait) {
         guard let marker else { return }
-        marker.save()
-        marker.sync()
+        if wait == .unbounded { marker.save(wait) }
+        marker.sync(wait)
     }
 
     /// The former marker gets a last chance for a mark.

@@ -28,7 +28,14 @@ package protocol ChangeMarker: AnyObject, Sendable {
     func willRecordFlush()
     func advanceTime()
     /// Returns when the bytes so far would survive the end of the process. The append-only file gets them next.
-    func save()
-    /// Returns when the saved bytes would also survive a loss of power.
-    func sync()
+    func save(_ wait: ArchiveWait)
+    /// Returns when the saved bytes would also survive a loss of power. A bounded call saves the bytes, too.
+    func sync(_ wait: ArchiveWait)
+}
+
+/// How long a caller waits for the disk of the archive.
+package enum ArchiveWait: Sendable {
+    /// About two seconds, and not at all for a sync that has already taken so long.
+    case bounded
+    case unbounded
 }

@@ -203,7 +203,7 @@ package final class Saver: Sendable {
         var writer = DumpWriter(DumpHeader(executor.call, storage, configuration, hasPosition: hasPosition), file.write)
         writer.writeEverything(executor.call)
         writer.finish()
-        storage.changeLog.secureArchive()
+        storage.changeLog.secureArchive(.bounded)
         try file.complete()
         storage.log.notice("DB saved on disk")
         state.withLock { state in

@@ -163,7 +163,7 @@ package final class SnapshotThread: Sendable {
                     return .failure(SystemError("snapshot", code: ENOBUFS))
                 case .complete:
                     writer?.finish()
-                    if file is ReplacementFile { storage.changeLog.secureArchive() }
+                    if file is ReplacementFile { storage.changeLog.secureArchive(.unbounded) }
                     do throws(SystemError) {
                         try file.complete()
                         return .success(file.byteCount)
