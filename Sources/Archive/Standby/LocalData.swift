@@ -125,11 +125,18 @@ final class LocalData {
     }
 
     /// Repeats a step that may be repeated, until a failover or a move in the standby must be over.
+    ///
+    /// Gives up if another applier has run a batch meanwhile. A late step would change the copy of that applier.
     func patiently(_ step: () throws -> Void) throws {
-        let deadline = Clock.steadyMilliseconds() + Self.patienceMilliseconds
-        while case .failure(let error) = Result(catching: step) {
+        let (serial, deadline) = (try state().serial, Clock.steadyMilliseconds() + Self.patienceMilliseconds)
+        var result = Result(catching: step)
+        while case .failure(let error) = result {
             guard Clock.steadyMilliseconds() < deadline, !node.lifecycle.hasEnded else { throw error }
             usleep(200_000)
+            forgetState()
+            guard let present = try? state() else { continue }
+            guard present.serial == serial else { throw error }
+            result = Result(catching: step)
         }
     }
 
