@@ -95,8 +95,9 @@ package final class Worker: @unchecked Sendable {
     /// Serves the clients that need no new event.
     @inline(__always)
     func continueWithClients() {
-        if !pushBatch.isEmpty { sendPushes() }
+        // The messages of a commit leave before its reply, so that a crash between them gives the client an error.
         if core.messageGate.isClosed { executor.broker.releaseSafeMessages() }
+        if !pushBatch.isEmpty { sendPushes() }
         if canReleaseReplies { releaseReplies() }
         if !replicaFeeds.isEmpty { feedReplicas() }
         continueReady()
