@@ -251,13 +251,15 @@ def test_times_are_read_as_date_reads_them(tmp_path, monkeypatch):
 
     monkeypatch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
     for text in (
-        *("now", "14:30", "7:05:09 UTC", "yesterday 2:30pm", "12:10 AM", "2027-01-02 7:05", "2027/1/2", "20270102"),
+        *("now", "14:30", "yesterday 2:30pm", "12:10 AM", "2027-01-02 7:05", "2027/1/2", "20270102"),
         *("Sat Jan  2 15:14:16 UTC 2027", "Sat 02 Jan 2027 03:14:16 PM CET", "Sat, 02 Jan 2027 15:14:16 -0500"),
         *("02 Jan 2027 15:14:16.123", "January 2, 2027 9:00", "2027-10-31 02:30 CEST", "2027-10-31 02:30 CET"),
     ):
         assert theirs(text) <= ours(text) <= theirs(text), text
     for text, same in ("20270102143005", "2027-01-02 14:30:05"), ("now-90s", "90 seconds ago"):
         assert theirs(same) <= ours(text) <= theirs(same), text
+    # A time with a zone is one of today in that zone. Without the prefix, `date` takes the local day, which may differ.
+    assert theirs('TZ="UTC" 7:05:09') <= ours("7:05:09 UTC") <= theirs('TZ="UTC" 7:05:09')
     for text in (
         "20270230",
         "01/02/2027",
