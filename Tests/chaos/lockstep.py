@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from supervisor import ROOT, Broken, supervise
+from supervisor import ROOT, Broken, is_interrupted, supervise
 from swarm.draw import Draw
 from swarm.findings import Check, Finding
 from swarm.main import Campaign
@@ -74,9 +74,14 @@ def main() -> int:
     if platform.machine() != "x86_64":
         print("lockstep skipped: only x86-64 can trap the processor's tick counter")
         return 0
-    # Ctrl-C ends this process at once. The processes of its runs then end by themselves.
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
-    return Campaign("lockstep", arguments, run_in_lockstep).carry_out()
+    if not shutil.which(SERVER[0]):
+        sys.exit(f"lockstep failed: {SERVER[0]} is no program. ./test lockstep builds it, unless APUS_SERVER is set")
+    for number in signal.SIGINT, signal.SIGTERM:
+        signal.signal(number, lambda *_: is_interrupted.set())
+    try:
+        return Campaign("lockstep", arguments, run_in_lockstep).carry_out()
+    except KeyboardInterrupt:
+        return 128 + signal.SIGINT
 
 
 if __name__ == "__main__":

@@ -30,6 +30,8 @@ LONGEST_RUN_SECONDS = 1200
 WORLD_DESCRIPTOR = 8
 
 _compiling = threading.Lock()
+#: Once it is set, each run ends its processes, and raises KeyboardInterrupt.
+is_interrupted = threading.Event()
 
 
 class Broken(Exception):
@@ -112,7 +114,8 @@ def _watch(driver: int, world: int) -> None:
     start = changed_at = time.monotonic()
     last = b""
     while not os.waitid(os.P_PID, driver, os.WEXITED | os.WNOHANG | os.WNOWAIT):
-        time.sleep(0.05)
+        if is_interrupted.wait(0.05):
+            raise KeyboardInterrupt
         now, progress = time.monotonic(), os.pread(world, PROGRESS.size, 0)
         if progress != last:
             last, changed_at = progress, now

@@ -16,9 +16,12 @@ static int add_process(const char *name) {
     return add_task(world->process_count++);
 }
 
+/// The tasks stay until the real threads are gone, because these could take the turn of a new thread in their place.
 static void end_process(int process, bool resets) {
     for (int task = 0; task < world->task_count; task++) {
-        if (world->tasks[task].exists && world->tasks[task].process == process) remove_task(task);
+        if (world->tasks[task].process != process) continue;
+        world->due[task] = NEVER;
+        world->keys[task] = key_none;
     }
     close_files_of(process, resets);
     world->processes[process].has_ended = true;
@@ -81,7 +84,12 @@ EXPORT int lockstep_add_process(const char *name, bool is_logged) {
 EXPORT int lockstep_process_of(int task) { return world->tasks[task].process; }
 
 /// The real process must have ended. With `resets`, its connections lose the bytes that are still on their way.
-EXPORT void lockstep_remove_process(int process, bool resets) { end_process(process, resets); }
+EXPORT void lockstep_remove_process(int process, bool resets) {
+    if (!world->processes[process].has_ended) end_process(process, resets);
+    for (int task = 0; task < world->task_count; task++) {
+        if (world->tasks[task].exists && world->tasks[task].process == process) remove_task(task);
+    }
+}
 
 /// Returns whether the process has ended within this time.
 EXPORT bool lockstep_await_end(int process, Time limit) {

@@ -30,6 +30,8 @@ class Feature(StrEnum):
     MESSAGES = "messages"
     #: The other clients rest during the faults, so that roles change without a write in between.
     LULLS = "lulls"
+    #: A full copy passes through a file on the primary, and the replica keeps its old data until it has loaded it.
+    OTHER_COPIES = "other-copies"
 
 
 #: The share of the seeds that draw a feature, if it is not a half. A feature also brings those that it needs.
@@ -44,6 +46,7 @@ FEATURE_SHARES = {
     Feature.TRANSACTIONS: 0.33,
     Feature.MESSAGES: 0.33,
     Feature.LULLS: 0.2,
+    Feature.OTHER_COPIES: 0.33,
 }
 
 
@@ -52,6 +55,7 @@ class Fault(StrEnum):
     FAILOVER = "failover"
     MOVE_SLOTS = "move-slots"
     MOVE_KEYS = "move-keys"
+    ABANDON_MOVE = "abandon-move"
     OVERFILL = "overfill"
     REPLACE_NODE = "replace-node"
     ADD_SHARD = "add-shard"
@@ -136,7 +140,7 @@ OF_REGIONS = _named("switch promote lose-standby")
 #: These operations replace data or change the leading side, so only their own clients run meanwhile.
 WITHOUT_CLIENTS = _named("restore rollback") | DISASTERS | OF_REGIONS
 #: The manual promises nothing for these operations if a node fails meanwhile, or they make nodes fail themselves.
-WITHOUT_DISRUPTION = WITHOUT_CLIENTS | _named("move-keys overfill renew-shard forget leave")
+WITHOUT_DISRUPTION = WITHOUT_CLIENTS | _named("move-keys abandon-move overfill renew-shard forget leave")
 ONLY_IN_LOCKSTEP = _named("power-loss blackout slow-node wrong-clock delay slow-disk hung-disk full-disk") | frozenset(
     SECOND_FAULTS
 )

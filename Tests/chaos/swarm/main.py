@@ -67,7 +67,11 @@ class Campaign:
             if self._arguments.jobs == 1:
                 print(each.command, flush=True)
             start, folder = time.monotonic(), Path(tempfile.mkdtemp(prefix=f"apus-{self._name}-{each.seed}-"))
-            result = self._runner(each, folder)
+            try:
+                result = self._runner(each, folder)
+            except KeyboardInterrupt:
+                shutil.rmtree(folder)
+                raise
             seconds = time.monotonic() - start
             if self._arguments.twice:
                 result = self._with_repetition(result, folder)

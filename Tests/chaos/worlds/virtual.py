@@ -87,8 +87,7 @@ class VirtualProcess(Process):
     def kill(self, resets_connections: bool = False) -> None:
         if self.wait() is None:
             os.kill(self._real_id, signal.SIGKILL)
-            self._reap()
-            self._library.lockstep_remove_process(self.number, resets_connections)
+            self._reap(resets_connections)
 
     def terminate(self) -> None:
         self._library.lockstep_signal(self.number, signal.SIGTERM)
@@ -99,8 +98,9 @@ class VirtualProcess(Process):
     def resume(self) -> None:
         self._library.lockstep_stop(self.number, False)
 
-    def _reap(self) -> None:
+    def _reap(self, resets_connections: bool = False) -> None:
         self._code = os.waitstatus_to_exitcode(os.waitpid(self._real_id, 0)[1])
+        self._library.lockstep_remove_process(self.number, resets_connections)
 
 
 class VirtualWorld(World):

@@ -142,6 +142,7 @@ OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.FAILOVER: topology.failover,
     Fault.MOVE_SLOTS: topology.move_slots,
     Fault.MOVE_KEYS: topology.move_keys,
+    Fault.ABANDON_MOVE: topology.abandon_move,
     Fault.OVERFILL: topology.overfill,
     Fault.REPLACE_NODE: topology.replace_node,
     Fault.ADD_SHARD: topology.add_shard,

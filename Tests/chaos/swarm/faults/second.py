@@ -59,7 +59,10 @@ def _moment(scene: Scene, fault: Fault) -> tuple[str, int]:
 def _cause(scene: Scene, fault: Fault, name: str) -> None:
     chance = scene.chance
     scene.note(f"{name} brings the moment of {fault}")
-    if seconds := chance.choice(DELAYS_SECONDS):
+    if chance.random() < 0.5:  # Two messages of one step can be microseconds apart.
+        with scene.lockstep.watching(f"{name} send *", chance.randint(1, 5)) as wait:
+            wait(max(DELAYS_SECONDS))
+    elif seconds := chance.choice(DELAYS_SECONDS):
         time.sleep(seconds)
     scene.effects.has_second_fault = True
     nodes = [*scene.site.nodes, *(scene.standby.nodes if scene.standby else ())]

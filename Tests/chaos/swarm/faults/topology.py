@@ -4,6 +4,7 @@ A disruption may make an operation fail, which is no finding. The cluster must b
 """
 
 import contextlib
+import itertools
 import time
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
@@ -82,11 +83,20 @@ def move_keys(scene: Scene) -> None:
     try:
         for slot in _queue_slots(scene) + scene.chance.sample(slots, min(4, len(slots))):
             scene.note(f"move the slot {slot} key by key from {source} to {target}")
-            _move_slot(scene.site, slot, source, target)
+            list(_move_slot(scene.site, slot, source, target))
     except Unsettled as reason:
         # On a busy machine, a failover can come at any time.
         scene.note(f"close the slot with the tool, because {reason}")
         retry(partial(_close_slots, scene.site))
+
+
+def abandon_move(scene: Scene) -> None:
+    """A move key by key stops at a random step, and `apus cluster check --fix` closes its slot."""
+    source, target, slot = scene.shard.primary, scene.partner.primary, scene.chance.choice(_busy_slots(scene))
+    steps = list(itertools.islice(_move_slot(scene.site, slot, source, target), scene.chance.randint(1, 4)))
+    scene.note(f"abandon the move of the slot {slot} from {source} to {target} after {steps}")
+    time.sleep(1)
+    retry(partial(_close_slots, scene.site))
 
 
 def overfill(scene: Scene) -> None:
@@ -154,15 +164,19 @@ def _busy_slots(scene: Scene) -> list[int]:
     return [slot_of(name) for name in names if scene.owns(name)] or [slot_of(scene.hash_tag())]
 
 
-def _move_slot(site: Site, slot: int, source: Server, target: Server) -> None:
+def _move_slot(site: Site, slot: int, source: Server, target: Server) -> Iterator[str]:
+    """Yields after each step."""
     require_no_migration(source)
     target.call("CLUSTER", "SETSLOT", slot, "IMPORTING", source.identifier)
+    yield "importing"
     source.call("CLUSTER", "SETSLOT", slot, "MIGRATING", target.identifier)
+    yield "migrating"
     options = (1000 * PATIENCE_SECONDS, "REPLACE", "AUTH2", "admin", site.deployment.password("admin"))
     with talking_to(source), source.connect(PATIENCE_SECONDS) as wire:
         for database in range(DATABASE_COUNT):
             while names := ask(wire, [("SELECT", database), ("CLUSTER", "GETKEYSINSLOT", slot, 10)])[1]:
                 ask(wire, [("MIGRATE", target.host, PORT, name, database, *options) for name in names])
+                yield f"{len(names)} keys"
     for node in target, source:
         node.call("CLUSTER", "SETSLOT", slot, "NODE", target.identifier)
 
