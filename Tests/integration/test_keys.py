@@ -74,7 +74,9 @@ def same(words, ours, theirs):
     name = str(words[0]).upper()
     if name in ("TTL", "EXPIRETIME", "PTTL", "PEXPIRETIME"):
         our, their = number(ours), number(theirs)
-        if our is None or their is None or min(our, their) < 0 or {our, their} & EXACT_TIMES:
+        if our is None or their is None or min(our, their) < 0:
+            return False
+        if name.endswith("EXPIRETIME") and {our, their} & EXACT_TIMES:  # A TTL equals such a time only by chance.
             return False
         return abs(our - their) <= (5000 if name[0] == "P" else 5)
     if name == "OBJECT" and str(words[1]).upper() == "REFCOUNT":
