@@ -94,7 +94,8 @@ enum AnnouncingForm: CaseIterable {
 
         #expect(!(early + messages().map(\.channel)).contains { isOf(shard, $0) })
         #expect(reply.contains("-ERR"))
-        #expect(!cluster[shard].node.core.messageGate.isClosed)
+        let isClosed = cluster[shard].node.core.messageGate.isClosed
+        #expect(!isClosed)
     }
 
     @Test(arguments: [AnnouncingForm.multi, .script])

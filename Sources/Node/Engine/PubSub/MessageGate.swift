@@ -2,8 +2,10 @@
 
 internal import Synchronization
 
+/// It lies within `Core`, so that a worker reads it in each turn without reference counting.
+///
 /// Thread: any. Its lock is taken after those of partitions, and before those of channels and mailboxes.
-package final class MessageGate: Sendable {
+package struct MessageGate: ~Copyable, Sendable {
     private let queue = Mutex(MessageQueue())
     /// These two repeat facts of `queue`, and change only while it is locked.
     private let queuedBytes = Atomic<Int>(0)
