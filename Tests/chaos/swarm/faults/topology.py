@@ -106,7 +106,7 @@ def overfill(scene: Scene) -> None:
     settings = {node: node.call("CONFIG", "GET", "maxmemory", "maxmemory-policy") for node in (source, target)}
     source.call("CONFIG", "SET", "maxmemory", 0)
     source.pipeline([("SET", key, scene.chance.randbytes(3 * ROOM_BYTES // len(keys))) for key in keys])
-    # `used_memory` follows the base of the process with a delay, and may still rise to what the allocator has given out.
+    # `used_memory` follows the base of the process with a delay, and may rise to what the allocator has given out.
     memory = target.fields("INFO", "memory")
     limit = max(int(memory["used_memory"]), int(memory["allocator_allocated"])) + ROOM_BYTES
     target.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory", limit)
