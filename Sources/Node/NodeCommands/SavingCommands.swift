@@ -152,6 +152,7 @@ enum SavingCommands {
             return Array("*2\r\n:\(isLocal ? 1 : 0)\r\n:\(count)\r\n".utf8)
         }
         if let reply = reply(!call.executor.mayWait) { return reply.withBytes { call.reply.append($0) } }
+        if wantsLocal { log.hurry() }
         if replicaCount > 0 { node.replication.askForOffsets() }
         node.storage.confirmationWaits.add(call, until: deadline, reply)
     }

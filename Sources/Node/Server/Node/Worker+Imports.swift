@@ -215,6 +215,7 @@ extension Worker {
         let (node, id, home) = (node, client.id, index)
         let (logOffset, fileOffset) = (node.storage.changeLog.endOffset, node.storage.appendOnlyFile.endOffset)
         let (quorum, needsSync) = (configuration.replicaWriteQuorum, node.storage.appendOnlyFile.holdsReplies)
+        node.storage.appendOnlyFile.hurry()
         if !node.replication.replicas.isEmpty { node.replication.askForOffsets() }
         node.storage.confirmationWaits.add(id, until: executor.now + limit, now: executor.now) { isLate in
             let isWritten =

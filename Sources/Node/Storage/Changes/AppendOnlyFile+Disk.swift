@@ -49,6 +49,8 @@ struct DiskState {
 
 extension AppendOnlyFile {
     private static let second: Int64 = 1_000_000_000
+    /// The pause after a write or a sync that has not succeeded.
+    private static let retryNanoseconds = second / 10
     /// The pause between rewrites after a failed sync.
     private static let repairIntervalMilliseconds: Int64 = 1000
 
@@ -80,17 +82,27 @@ extension AppendOnlyFile {
             syncIfDue(now, policy)
             update(unsavedKeys, after: steps)
             storage.confirmationWaits.answer(now: Clock.steadyMilliseconds())
-            let isUnsynced = disk.file >= 0 && needsSync(policy)
             if disk.commitDelay > 0 {
                 sleep(nanoseconds: disk.commitDelay)
                 disk.commitDelay = 0
                 disk.groupCommit.noteWait(isComplete: hasAwaitedChanges)
+            } else if hasFailed {
+                sleep(nanoseconds: Self.retryNanoseconds)
             } else {
-                sleep(nanoseconds: hasFailed || isUnsynced ? Self.second / 10 : nil)
-                // With `everysec`, one write for all changes of a millisecond saves much time.
-                if !hasFailed, policy != .always { usleep(1000) }
+                awaitChanges(policy, hasJustWritten: !steps.isEmpty)
             }
         }
+    }
+
+    /// Sleeps until the next write or sync is due.
+    private func awaitChanges(_ policy: AppendSync, hasJustWritten: Bool) {
+        let isUnsynced = disk.file >= 0 && needsSync(policy)
+        guard policy != .always else { return sleep(nanoseconds: isUnsynced ? Self.retryNanoseconds : nil) }
+        let writesBatches = hasWriteQuorum.load(ordering: .relaxed)
+        if writesBatches, hasJustWritten { return awaitBatch() }
+        sleep(nanoseconds: isUnsynced ? max(0, disk.lastSync + Self.second - Clock.monotonicNanoseconds()) : nil)
+        // One write for all changes of a millisecond saves much time.
+        if !writesBatches { usleep(1000) }
     }
 
     /// A restart must not find changes in the file that the archive lacks.

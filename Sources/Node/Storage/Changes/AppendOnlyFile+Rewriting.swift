@@ -64,6 +64,7 @@ extension AppendOnlyFile {
     func adopt(_ configuration: Configuration, _ executor: Executor) {
         policy.withLock { $0 = configuration.appendSync }
         skipsSyncDuringRewrite.store(configuration.skipsSyncDuringRewrite, ordering: .relaxed)
+        hasWriteQuorum.store(configuration.replicaWriteQuorum > 0, ordering: .relaxed)
         setHasTimestamps(configuration.appendsTimestamps)
         let keptHistory = keepsHistory.exchange(configuration.keepsLogHistory, ordering: .relaxed)
         if keptHistory, !configuration.keepsLogHistory { add(.deleteHistory) }
@@ -83,7 +84,7 @@ extension AppendOnlyFile {
             }
         }
         updateHoldsReplies()
-        wakeDiskThread()
+        hurry()
     }
 
     /// Starts a new log, because other data have replaced all those in the file. The old files stay valid until the new

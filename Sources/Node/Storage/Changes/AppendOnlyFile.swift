@@ -48,10 +48,21 @@ package final class AppendOnlyFile: @unchecked Sendable {
         var isHeld = false
         /// Whether the disk thread has tried to take the held changes.
         var isRequested = false
+        /// Whether the disk thread sleeps until it has a batch of changes (`awaitBatch`).
+        var awaitsBatch = false
+        /// Whether a client waits for the changes, so that they are no part of a batch (`hurry`).
+        var isUrgent = false
 
         /// Whether the changes in the encoder end the sleep of the disk thread.
-        var hasAwaitedChanges: Bool { changeCount >= awaitedCount && !isRequested }
+        var hasAwaitedChanges: Bool {
+            let areEnough = awaitsBatch ? isUrgent || encoder.byteCount >= batchByteCount : changeCount >= awaitedCount
+            return areEnough && !isRequested
+        }
     }
+
+    /// With a write quorum, the disk thread writes after this time or at this size. Waking it costs more than writing.
+    private static let batchNanoseconds: Int64 = 20_000_000
+    private static let batchByteCount = 256 << 10
 
     unowned let storage: Storage
     private let location: Mutex<String>
@@ -64,6 +75,8 @@ package final class AppendOnlyFile: @unchecked Sendable {
     let poller: Poller
     let policy: Mutex<AppendSync>
     let hasTimestamps: Atomic<Bool>
+    /// Whether replicas have each acknowledged change, so that the file may get it a moment later.
+    let hasWriteQuorum: Atomic<Bool>
 
     private let endCounter = Atomic<Int64>(0)
     let syncedCounter = Atomic<Int64>(0)
@@ -89,6 +102,7 @@ package final class AppendOnlyFile: @unchecked Sendable {
         fileName = configuration.appendFileName
         policy = Mutex(configuration.appendSync)
         hasTimestamps = Atomic(configuration.appendsTimestamps)
+        hasWriteQuorum = Atomic(configuration.replicaWriteQuorum > 0)
         let encoder = AOFEncoder(hasTimestamps: configuration.appendsTimestamps, serverVersion: Product.version)
         pending = Mutex(Pending(encoder: encoder))
     }
@@ -149,6 +163,12 @@ package final class AppendOnlyFile: @unchecked Sendable {
     /// Whether the kernel has all changes before `offset`, or the log is off.
     package func hasWritten(_ offset: Int64) -> Bool {
         writtenCounter.load(ordering: .acquiring) >= offset || !status.withLock { $0.isOn }
+    }
+
+    /// Lets the disk thread write the changes so far at once, because a client or a move waits for them.
+    package func hurry() {
+        pending.withLock { $0.isUrgent = true }
+        wakeDiskThread()
     }
 
     /// Whether a reply must wait for the disk now. A reply may depend on any earlier change, also of another client.
@@ -259,6 +279,7 @@ package final class AppendOnlyFile: @unchecked Sendable {
     func takeSteps() -> (steps: [Step], changeCount: Int) {
         pending.withLock { pending in
             if pending.isHeld { pending.isRequested = true } else { Self.closeEncoder(&pending) }
+            (pending.awaitsBatch, pending.isUrgent) = (false, false)
             defer { (pending.steps, pending.changeCount, pending.awaitedCount) = ([], 0, 1) }
             return (pending.steps, pending.changeCount)
         }
@@ -273,6 +294,12 @@ package final class AppendOnlyFile: @unchecked Sendable {
     }
 
     var hasAwaitedChanges: Bool { pending.withLock { $0.hasAwaitedChanges } }
+
+    /// Sleeps while the next batch of changes grows. Workers do not wake the thread for single changes meanwhile.
+    func awaitBatch() {
+        pending.withLock { $0.awaitsBatch = true }
+        sleep(nanoseconds: Self.batchNanoseconds)
+    }
 
     /// Writes and syncs everything before the process ends. Returns the reason if the file is incomplete; nil if all is
     /// well, or the log is off.
