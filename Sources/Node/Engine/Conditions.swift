@@ -141,6 +141,10 @@ public final class ConditionBoard: Sendable {
 
     public var current: Conditions { newest.withLock { $0 } }
 
+    /// Returns a fact of `current`, without copying all of them.
+    @inline(__always)
+    package func read<Fact: Sendable>(_ fact: (borrowing Conditions) -> Fact) -> Fact { newest.withLock { fact($0) } }
+
     @discardableResult
     public func change<Result: Sendable>(_ body: @Sendable (inout Conditions) -> Result) -> Result {
         let result = newest.withLock { conditions in

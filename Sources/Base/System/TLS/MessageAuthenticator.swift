@@ -22,17 +22,30 @@ package final class MessageAuthenticator {
 
     /// The code of `head` followed by `body`; nil if OpenSSL fails.
     package func code(of head: [UInt8], _ body: Bytes) -> [UInt8]? {
-        var code = [UInt8](repeating: 0, count: Self.codeLength)
-        var length = 0
-        guard unsafe EVP_MAC_init(context, nil, 0, nil) == 1, unsafe EVP_MAC_update(context, head, head.count) == 1,
-            unsafe EVP_MAC_update(context, body.base.assumingMemoryBound(to: UInt8.self), body.count) == 1,
-            unsafe EVP_MAC_final(context, &code, &length, Self.codeLength) == 1
-        else { return nil }
-        return code
+        head.withBytes { withCode(of: $0, body, \.array) }
+    }
+
+    /// The same without an allocation: it lends the code to `use`.
+    package func withCode<Result>(of head: Bytes, _ body: Bytes, _ use: (Bytes) -> Result) -> Result? {
+        unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Self.codeLength) { code in
+            var length = 0
+            guard unsafe EVP_MAC_init(context, nil, 0, nil) == 1, add(head), add(body), let base = code.baseAddress,
+                unsafe EVP_MAC_final(context, base, &length, Self.codeLength) == 1
+            else { return nil }
+            return use(unsafe Bytes(base: base, count: Self.codeLength))
+        }
+    }
+
+    private func add(_ bytes: Bytes) -> Bool {
+        unsafe EVP_MAC_update(context, bytes.base.assumingMemoryBound(to: UInt8.self), bytes.count) == 1
     }
 
     /// Compares in a time that does not depend on where the codes differ.
     package static func areEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
-        unsafe one.count == other.count && CRYPTO_memcmp(one, other, one.count) == 0
+        one.withBytes { one in other.withBytes { areEqual(one, $0) } }
+    }
+
+    package static func areEqual(_ one: Bytes, _ other: Bytes) -> Bool {
+        unsafe one.count == other.count && CRYPTO_memcmp(one.base, other.base, one.count) == 0
     }
 }

@@ -95,6 +95,12 @@ public struct Hold: ~Copyable {
         return found
     }
 
+    /// Visits the same without an allocation.
+    @inline(__always)
+    public func forEachKeyspace(_ body: (Keyspace) -> Void) {
+        set.forEach { unsafe keyspaces[$0]._withUnsafeGuaranteedRef(body) }
+    }
+
     /// Sets whether a locked partition has observers (see `isObserved`).
     public func setObserved(_ isObserved: Bool, partition: Int) {
         assert(set.contains(partition))

@@ -36,6 +36,8 @@ final class Batch: GatewayJob {
         var last = -1
         /// The leading replies of the first part that have arrived.
         var leadingCount = 0
+        /// Lets `beginRound` find the lane of a slot without a look at its stream.
+        var owner: NodeIndex?
     }
 
     /// Finished replies leave when the batch holds so many bytes.
@@ -284,7 +286,7 @@ final class Batch: GatewayJob {
         plan.parts[nextPart].next = -1
         stream.queue(plan.bytes(of: part))
         if part.writes { client.noteWrite(on: stream.node) }
-        inFlight.add(part, plan, lane: lane)
+        inFlight.add(part, runsScript: plan.runsScript(part), keys: plan.keys, lane: lane)
         nextPart += 1
     }
 
@@ -295,13 +297,18 @@ final class Batch: GatewayJob {
         guard failedRoundCount < Self.roundLimit else { return false }
         let map = client.gateway.topology.map
         // Until a part is sent, its field `next` is free to keep its lane.
+        for index in lanes.indices { lanes[index].owner = nil }
         for index in parts {
-            guard let stream = map.owner(of: plan.parts[index].slot).flatMap(client.stream),
-                stream.link.version >= .third
-            else { return false }
-            plan.parts[index].next = lane(of: stream)
+            guard let owner = map.owner(of: plan.parts[index].slot) else { return false }
+            if let lane = lanes.indices.first(where: { lanes[$0].owner == owner }) {
+                plan.parts[index].next = lane
+                continue
+            }
+            guard let stream = client.stream(to: owner), stream.link.version >= .third else { return false }
+            let lane = lane(of: stream)
+            (plan.parts[index].next, lanes[lane].owner) = (lane, owner)
         }
-        for lane in lanes where !lane.stream.ages.isEmpty { lane.stream.ages = [:] }
+        for lane in lanes where !lane.stream.ages.isEmpty { lane.stream.ages.removeAll(keepingCapacity: true) }
         var options = RemoteOptions()
         options.reportsAges = true
         round = ReadRound(parts, client.gateway.executor.host)

@@ -23,8 +23,9 @@ struct InFlight {
         return !isRead(part.slot) && (part.keys.count <= 1 || !plan.slots(of: part).contains(where: isRead))
     }
 
+    /// - Parameter keys: those of the plan. The whole plan would be copied for the call.
     @inline(__always)
-    mutating func add(_ part: BatchPlan.Part, _ plan: BatchPlan, lane: Int) {
+    mutating func add(_ part: BatchPlan.Part, runsScript: Bool, keys: [BatchPlan.Key], lane: Int) {
         if count == 0 {
             hasScript = false
             commonLane = lane
@@ -34,10 +35,10 @@ struct InFlight {
         if commonLane != lane { commonLane = nil }
         if commonOperation != part.operation { commonOperation = nil }
         count += 1
-        if plan.runsScript(part) { hasScript = true }
+        if runsScript { hasScript = true }
         guard !part.writes else { return }
         noteRead(part.slot)
-        for index in part.keys { noteRead(plan.keys[index].slot) }
+        for index in part.keys { noteRead(keys[index].slot) }
     }
 
     mutating func removeOne() {

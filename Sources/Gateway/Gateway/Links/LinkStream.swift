@@ -120,6 +120,8 @@ final class LinkStream: StreamEnd {
 
     func receive(_ frame: Frame) { forwarder?.didReceive(frame, on: self) }
 
+    func note(_ age: KeyAge) { ages[age.slot] = min(ages[age.slot] ?? .max, age.microseconds) }
+
     func didRelayMessage() { forwarder?.hasPublished = true }
 
     func nextEvent() -> Event? {

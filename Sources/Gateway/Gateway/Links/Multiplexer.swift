@@ -87,7 +87,7 @@ final class Multiplexer {
     private func willSend() {
         if output.isEmpty { onActivity() }
         guard let time = clock?.time, exchange(&toldTime, with: time) != time else { return }
-        var writer = WireWriter()
+        var writer = WireWriter(capacity: 8)
         writer.fixed(UInt64(clamping: time), .littleEndian)
         writer.bytes.withBytes { Frame(kind: .time, stream: 0, payload: $0).write(to: output) }
     }
@@ -117,7 +117,7 @@ final class Multiplexer {
     func note(_ readiness: Poller.Readiness) {
         onActivity()
         // An event with urgent data needs the same care, because a read stops at them.
-        if !readiness.isDisjoint(with: [.peerClosed, .failed, .urgent]) { isPeerClosed = true }
+        if !readiness.isDisjoint(with: .peerClosed.union(.failed).union(.urgent)) { isPeerClosed = true }
         if readiness != .writable, link?.isClosed == false { isReadable = true }
     }
 

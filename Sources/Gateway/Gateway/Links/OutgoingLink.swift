@@ -236,7 +236,7 @@ final class OutgoingLink {
         case .time: gateway.clock.observe(frame)
         case .age:
             guard let age = KeyAge(frame.payload) else { return ending = "it has sent invalid bytes" }
-            streams[frame.stream]?.ages.merge([age.slot: age.microseconds], uniquingKeysWith: min)
+            streams[frame.stream]?.note(age)
         case .publish where isOpen:
             // The client may have left meanwhile.
             var reader = WireReader(frame.payload)

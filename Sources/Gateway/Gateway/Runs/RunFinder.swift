@@ -50,6 +50,7 @@ struct RunFinder {
 
     /// Returns the offset of the first request of a run; nil if none begins among the next commands.
     func firstOffset(amongCommands limit: Int) -> Int? {
+        guard hasWrite(amongCommands: limit) else { return nil }
         var reader = RequestReader(input, for: client.session, gateway, into: gateway.scannedRequests)
         var (start, offset, waits) = (0, 0, WaitCount())
         for index in 0..<Int64(limit) {
@@ -83,6 +84,16 @@ struct RunFinder {
         }
         assert(ends.count > 1, "`firstOffset` has found a run")
         return (RunJob(layout, ends: ends, shown: shown, client), layout.byteCount)
+    }
+
+    /// Reads alone make no run. This look costs a quarter of that at their keys.
+    private func hasWrite(amongCommands limit: Int) -> Bool {
+        var reader = RequestReader(input, for: client.session, gateway, into: gateway.scannedRequests)
+        for _ in 0..<limit {
+            guard let request = reader.next() else { break }
+            if request.command.mayChangeAnything { return true }
+        }
+        return false
     }
 
     private func isWorthRun(_ waits: WaitCount) -> Bool {

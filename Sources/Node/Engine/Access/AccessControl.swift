@@ -1,7 +1,7 @@
 // Checks calls against the rights of a session's user.
 //
 // Each session has a copy of its user, so a check needs no lock. The check is skipped if one selector of the user
-// allows everything. After a change of users, each worker renews the copies of its sessions.
+// allows everything, or has allowed the command with any arguments before. After a change of users, each worker renews the copies of its sessions.
 
 public import ApusCommands
 public import ApusProtocol
@@ -127,7 +127,14 @@ public struct AccessControl {
     }
 
     func denial(of command: Command, _ arguments: Arguments, _ session: Session, database: Int) -> Denial? {
-        guard isRestricted(session), session.router?.exempts(command) != true else { return nil }
+        guard !session.granted.contains(command), isRestricted(session), session.router?.exempts(command) != true
+        else { return nil }
+        if session.granted.isPossible, session.user?.allowsAnyCall(of: command) == true,
+            session.secondUser?.allowsAnyCall(of: command) != false
+        {
+            session.granted.insert(command)
+            return nil
+        }
         return session.user?.denial(of: command, arguments, database: database)
             ?? session.secondUser?.denial(of: command, arguments, database: database)
     }
@@ -146,5 +153,6 @@ extension Session {
         obstacles.subtract([.unauthenticated, .restricted])
         if isAuthenticated || user.isOpen { hasHadAccess = true } else { obstacles.insert(.unauthenticated) }
         if user.isRestricted || secondUser != nil { obstacles.insert(.restricted) }
+        granted = GrantedCommands(isPossible: user.mayUseAllKeys && secondUser?.mayUseAllKeys != false)
     }
 }

@@ -23,8 +23,10 @@ struct CommandRights {
 
     var allowAll: Bool { !isAllowed.contains(false) }
 
+    func allowAnyCall(of command: Command) -> Bool { isAllowed[command.index] || command.flags.contains(.noAuth) }
+
     func allow(_ command: Command, _ arguments: Arguments) -> Bool {
-        if isAllowed[command.index] || command.flags.contains(.noAuth) { return true }
+        if allowAnyCall(of: command) { return true }
         guard arguments.count > 1, let allowed = firstArguments[command.index] else { return false }
         return allowed.contains(arguments[1].array.withLowercaseLetters)
     }

@@ -25,6 +25,13 @@ public struct Selector: Sendable {
 
     var allowsEverything: Bool { keys.allowAll && channels.allowAll && databases == nil && commands.allowAll }
 
+    var allowsAllKeys: Bool { keys.allowAll && databases == nil }
+
+    func allowsAnyCall(of command: Command) -> Bool {
+        allowsAllKeys && commands.allowAnyCall(of: command)
+            && (channels.allowAll || command.traits.isDisjoint(with: [.publishes, .subscribes]))
+    }
+
     /// The fields of ACL GETUSER.
     public var fields: [(name: String, value: [UInt8])] {
         var fields = [("commands", commands.rules.line), ("keys", keys.rules.line), ("channels", channels.rules.line)]

@@ -57,6 +57,11 @@ public struct User: Sendable {
 
     public var isRestricted: Bool { !selectors.contains(where: \.allowsEverything) }
 
+    var mayUseAllKeys: Bool { selectors.contains(where: \.allowsAllKeys) }
+
+    /// Whether `denial` is nil for all arguments and databases.
+    func allowsAnyCall(of command: Command) -> Bool { selectors.contains { $0.allowsAnyCall(of: command) } }
+
     public func accepts(_ password: [UInt8]) -> Bool {
         isEnabled && (acceptsAnyPassword || passwords.contains(PasswordHash(of: password)))
     }

@@ -18,6 +18,7 @@ extension Admission {
     @inline(__always)
     func mayForward(_ command: Command, _ arguments: Arguments, of session: Session) -> Bool {
         command.arity.allows(arguments.count) && !command.flags.contains(.protected)
-            && (session.obstacles.isEmpty || executor.access.isAllowed(command, arguments, session))
+            && (session.obstacles.isEmpty || session.granted.contains(command)
+                || executor.access.isAllowed(command, arguments, session))
     }
 }

@@ -33,15 +33,24 @@ package final class KeyAges: Sendable {
 
     /// Tells the router of a session about the youngest key of a read that has just run.
     ///
-    /// - Parameter isDone: false if the read goes on without the locks.
-    func report(_ command: Command, _ arguments: Arguments, of session: Session, isDone: Bool, _ executor: Executor) {
+    /// - Parameters:
+    ///   - isDone: false if the read goes on without the locks.
+    ///   - onlyKey: the command's only key, if the caller has its hash and slot.
+    func report(
+        _ command: Command,
+        _ arguments: Arguments,
+        onlyKey: Key? = nil,
+        of session: Session,
+        isDone: Bool,
+        _ executor: Executor
+    ) {
         if lastUse.load(ordering: .relaxed) != executor.now { lastUse.store(executor.now, ordering: .relaxed) }
         let period = executor.adopted.agePeriod
         let isReliable = isDone && executor.adopted.authorityRefusal == nil
         let (map, now) = (executor.slotMap, executor.host.monotonicNanoseconds)
         var youngest = (age: Self.horizonMicroseconds, slot: 0)
-        command.forEachKey(in: arguments) { position in
-            let key = executor.core.partitions.key(arguments[position], in: session.database)
+        @inline(__always)
+        func examine(_ key: Key) {
             var age: UInt32 = 0
             if isReliable, let period, let map, map.servesHere(key.slot),
                 case let keyspace = executor.call.keyspace(of: key),
@@ -51,6 +60,13 @@ package final class KeyAges: Sendable {
                 age = times(of: executor.observers(of: key), in: period, executor).age(of: key, under: map, at: now)
             }
             if age < youngest.age { youngest = (age, key.slot) }
+        }
+        if let onlyKey {
+            examine(onlyKey)
+        } else {
+            command.forEachKey(in: arguments) {
+                examine(executor.core.partitions.key(arguments[$0], in: session.database))
+            }
         }
         if period == nil { beginPeriod(executor.core) }
         guard youngest.age < Self.horizonMicroseconds, !isMuted.load(ordering: .relaxed) else { return }

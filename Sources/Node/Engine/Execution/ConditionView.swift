@@ -8,6 +8,8 @@ internal import ApusProtocol
 struct ConditionView {
     /// The version on the board; −1 if the conditions must be read again.
     private(set) var version = 0
+    /// The same if this is the view for the commands of the primary; otherwise −1.
+    private var primaryVersion = -1
     /// The bits that send commands to the slow path.
     private(set) var obstacles: Session.Obstacles = []
     /// The owner of each slot. Nil outside a cluster, and while the commands of a file or of the primary run.
@@ -51,7 +53,7 @@ struct ConditionView {
         // The cluster sends clients to a replica that it has just promoted. Their writes wait until this node has left
         // its former primary.
         let isBeingPromoted = conditions.isReplica && conditions.slotMap?.isPrimary == true
-        self.version = version
+        (self.version, primaryVersion) = (version, origin.isPrimary ? version : -1)
         isChangingRole = isBeingPromoted || conditions.pauses[.failover] != nil
         (slotMap, publishedSlotMap) = (origin.importMap ?? conditions.slotMap, current.slotMap)
         (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
@@ -102,10 +104,12 @@ struct ConditionView {
             map === former.map ? former.isWithoutSlots : map.isPrimary && !map.hasSlots && map.openSlots == OpenSlots()
     }
 
-    mutating func invalidate() { version = -1 }
+    /// The conditions depend on the origin. A replica changes it twice for each batch of its primary, so that view stays
+    /// valid until a client needs another.
+    mutating func originDidChange(to origin: CommandOrigin) { version = origin.isPrimary ? primaryVersion : -1 }
 
     /// Stops serving slots, because other nodes may own them now. The lease is checked again with the next conditions.
-    mutating func leaseDidEnd() { (version, slotMap) = (-1, slotMap?.withoutLease) }
+    mutating func leaseDidEnd() { (version, primaryVersion, slotMap) = (-1, -1, slotMap?.withoutLease) }
 
     /// Applies a change of this worker's own to the commands that run under the present locks.
     mutating func beginBroadcasting() { isBroadcasting = true }

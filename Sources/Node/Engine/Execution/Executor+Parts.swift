@@ -37,7 +37,7 @@ extension Executor {
         set {
             frame.origin = newValue
             frame.isFromRedis = false
-            adopted.invalidate()  // The conditions depend on it.
+            adopted.originDidChange(to: newValue)
         }
     }
 

@@ -14,8 +14,13 @@ extension Executor {
         _ session: Session
     ) -> Interruption? {
         guard session.obstacles.isDisjoint(with: [.killed, .closing]) else { return .closes }
-        if session.obstacles.isEmpty, obstacles == .guarded, isFreeBesideGuards(command, arguments, firstKey, session) {
-            return performFreely(command, arguments, firstKey, session)
+        if needsNoVerdict(command, firstKey, session) {
+            let interruption = performFreely(command, arguments, firstKey, session)
+            if session.obstacles.contains(.reportsAges) {
+                let key = call.preparedKeys[firstKey]
+                core.keyAges.report(command, arguments, onlyKey: key, of: session, isDone: interruption == nil, self)
+            }
+            return interruption
         }
         settle()
         let mark = reply.mark
@@ -75,18 +80,18 @@ extension Executor {
         }
     }
 
-    /// Locks the only key of a command, and returns whether it needs no verdict although other keys are withheld.
+    /// Locks the only key of a command, and returns whether no obstacle concerns it: the limits of its user, the ages
+    /// that its gateway wants, and the guards of other keys.
     @inline(__always)
-    private func isFreeBesideGuards(
-        _ command: Command,
-        _ arguments: Arguments,
-        _ firstKey: KeyBatch.Index,
-        _ session: Session
-    ) -> Bool {
-        guard command.keyRange.isSingle, command.usesOnlyNamedKeys, !command.flags.contains(.protected),
+    private func needsNoVerdict(_ command: Command, _ firstKey: KeyBatch.Index, _ session: Session) -> Bool {
+        let harmless: Session.Obstacles =
+            session.granted.contains(command) ? [.restricted, .reportsAges] : .reportsAges
+        guard session.obstacles.isSubset(of: harmless), obstacles.isSubset(of: .guarded), command.keyRange.isSingle,
+            command.usesOnlyNamedKeys, !command.flags.contains(.protected),
             frame.waitStart == nil, let key = call.preparedKeys[firstKey], takeAtOnce(slot: key.slot)
         else { return false }
-        return obstacles == .guarded && core.pinnedKeys.isFree(key.hash) && !needsVerdictOnMemory(command, firstKey)
+        let isFree = obstacles.isEmpty || obstacles == .guarded && core.pinnedKeys.isFree(key.hash)
+        return isFree && !needsVerdictOnMemory(command, firstKey)
     }
 
     /// Returns the script that a command names; nil if it names none that exists.

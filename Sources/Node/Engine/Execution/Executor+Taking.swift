@@ -223,7 +223,7 @@ extension Executor {
 
     /// Reads the conditions, observers and limits for the locked partitions.
     func didTake() {
-        if origin.seesExpiredKeys { for keyspace in call.hold.all { keyspace.lazyExpiry = .ignore } }
+        if origin.seesExpiredKeys { call.hold.forEachKeyspace { $0.lazyExpiry = .ignore } }
         confirmConditions()
         observersDidChange()
         if settings.isMemoryLimited { updateAllowance() }
@@ -237,7 +237,7 @@ extension Executor {
             if settings.isMemoryLimited { settleMemory() }
             if origin.seesExpiredKeys {
                 let mode = isFollowing ? .hide : core.conditions.current.lazyExpiry
-                for keyspace in call.hold.all { keyspace.lazyExpiry = mode }
+                call.hold.forEachKeyspace { $0.lazyExpiry = mode }
             }
             call.hold = core.partitions.emptyHold
         }

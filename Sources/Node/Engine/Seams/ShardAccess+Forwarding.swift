@@ -9,8 +9,10 @@ extension ShardAccess {
     package var isMonitored: Bool { executor.obstacles.contains(.monitored) }
 
     /// Whether the session's next request may be forwarded without the executor, if its command may.
+    @inline(__always)
     package func mayForward(for session: Session) -> Bool { executor.admission.mayForward(for: session) }
 
+    @inline(__always)
     package func mayForward(_ command: Command, _ arguments: Arguments, of session: Session) -> Bool {
         executor.admission.mayForward(command, arguments, of: session)
     }

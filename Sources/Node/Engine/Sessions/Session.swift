@@ -32,9 +32,15 @@ open class Session {
     /// Whether the client could run commands at some time. RESET does not change this.
     public internal(set) final var hasHadAccess: Bool
     /// A copy of the client's user; nil for the primary and for files, which have all rights.
-    public internal(set) final var user: User? { didSet { profileDidChange() } }
+    public internal(set) final var user: User? {
+        didSet {
+            granted = GrantedCommands()
+            profileDidChange()
+        }
+    }
     /// Further rights that must allow each command, too. `setUser` must follow a change.
-    public final var secondUser: User?
+    public final var secondUser: User? { didSet { granted = GrantedCommands() } }
+    final var granted = GrantedCommands()
     /// Whether the client sent READONLY.
     public final var isReadOnly = false
     /// Whether the client's commands do not count as accesses (CLIENT NO-TOUCH).

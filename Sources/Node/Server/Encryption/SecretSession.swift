@@ -120,10 +120,13 @@ final class SecretSession: @unchecked Sendable {
     func sign(_ bytes: Bytes, _ write: (Bytes) -> Void) throws(Refusal) {
         for start in stride(from: 0, to: bytes.count, by: Self.longestRecord) {
             let part = bytes[start..<min(bytes.count, start + Self.longestRecord)]
-            guard let code = signers?.sending.nextCode(for: part) else { throw Refusal() }
-            bigEndian(UInt64(part.count)).withBytes { write($0[4..<8]) }
-            write(part)
-            code.withBytes { write($0[0..<Self.codeLength]) }
+            let isSigned = signers?.sending.withNextCode(for: part) { code in
+                withBigEndian(UInt64(part.count)) { write($0[4..<8]) }
+                write(part)
+                write(code[0..<Self.codeLength])
+                return true
+            }
+            guard isSigned == true else { throw Refusal() }
         }
     }
 
@@ -136,11 +139,10 @@ final class SecretSession: @unchecked Sendable {
             let end = offset + 4 + length
             guard end + Self.codeLength <= records.count else { break }
             let content = records[offset + 4..<end]
-            guard var expected = signers?.receiving.nextCode(for: content) else { throw Refusal() }
-            expected.removeLast(expected.count - Self.codeLength)
-            guard MessageAuthenticator.areEqual(expected, records[end..<end + Self.codeLength].array) else {
-                throw Refusal()
+            let isIntact = signers?.receiving.withNextCode(for: content) { code in
+                MessageAuthenticator.areEqual(code[0..<Self.codeLength], records[end..<end + Self.codeLength])
             }
+            guard isIntact == true else { throw Refusal() }
             accept(content)
             offset = end + Self.codeLength
         }
@@ -159,18 +161,19 @@ private struct RecordSigner {
         self.authenticator = authenticator
     }
 
-    mutating func nextCode(for record: Bytes) -> [UInt8]? {
+    /// Returns the result of `use`; false if there is no code.
+    mutating func withNextCode(for record: Bytes, _ use: (Bytes) -> Bool) -> Bool {
         count += 1
-        return authenticator.code(of: bigEndian(count), record)
+        return withBigEndian(count) { authenticator.withCode(of: $0, record, use) } == true
     }
 }
 
-private func bigEndian(_ number: UInt64) -> [UInt8] {
-    (0..<8).map { UInt8(truncatingIfNeeded: number >> (56 - 8 * $0)) }
+private func withBigEndian<Result>(_ number: UInt64, _ body: (Bytes) -> Result) -> Result {
+    unsafe withUnsafePointer(to: number.bigEndian) { body(unsafe Bytes(base: $0, count: 8)) }
 }
 
 private func randomBytes(_ count: Int) -> [UInt8] {
-    Array((0..<(count + 7) / 8).flatMap { _ in bigEndian(.random(in: 0 ... .max)) }.prefix(count))
+    Array((0..<(count + 7) / 8).flatMap { _ in withBigEndian(.random(in: 0 ... .max), \.array) }.prefix(count))
 }
 
 extension ArraySlice<UInt8> {

@@ -169,19 +169,27 @@ extension Worker {
         offset = min(offset, node.replication.confirmationLimit.load(ordering: .sequentiallyConsistent))
         if primaryFeed.owesConfirmation { primary.syncProgress.noteRequest(at: offset) }
         primaryFeed.didConfirm()
-        var words = ["REPLCONF", "ACK", "\(offset)"]
         primary.syncProgress.update(node.storage.appendOnlyFile, streamOffset: offset)
-        if let synced = primary.syncProgress.offset { words += ["FACK", "\(synced)"] }
-        ChangeGroup.command(words).withBytes { client.keep($0) }
+        send(primary.confirmation(of: offset), toPrimary: client)
+        if let fileOffset = primary.syncProgress.takeOwedFileOffset(at: now) {
+            confirm(to: client, afterSyncOf: fileOffset)
+        }
+    }
+
+    private func send(_ bytes: Bytes, toPrimary client: Client) {
+        guard let count = client.hasOutput || client.isOutputHeld ? 0 : transmit(bytes, to: client) else {
+            return close(client)
+        }
+        guard count < bytes.count else { return }
+        client.keep(bytes[count..<bytes.count])
         flush(client)
-        if let fileOffset = primary.syncProgress.owedFileOffset { confirm(to: client, afterSyncOf: fileOffset) }
     }
 
     /// Without this, WAITAOF on the primary would wait for the confirmation of the next second.
     private func confirm(to primary: Client, afterSyncOf fileOffset: Int64) {
         let (waits, file) = (node.storage.confirmationWaits, node.storage.appendOnlyFile)
         waits.remove(primary.id)
-        waits.add(primary.id, until: executor.now + 2000, now: executor.now) { [core] isLate in
+        waits.add(primary.id, until: executor.now + SyncProgress.waitMilliseconds, now: executor.now) { [core] isLate in
             guard file.durableOffset >= fileOffset else { return isLate }
             core.post(.perform { $0.worker.confirmToPrimary() }, to: 0)
             return true

@@ -10,9 +10,20 @@ struct SyncProgress {
     private var awaited: (streamOffset: Int64, fileOffset: Int64)?
     /// The offset of the stream when the primary last asked for a confirmation.
     private var askedOffset: Int64 = 0
+    /// The last result of `takeOwedFileOffset`, and when the wait for it ends.
+    private var wait: (fileOffset: Int64, end: Int64)?
 
-    /// The offset of the file after whose sync the primary needs another confirmation; nil if it needs none.
-    var owedFileOffset: Int64? { offset ?? 0 < askedOffset ? awaited?.fileOffset : nil }
+    /// The caller waits so long for a sync.
+    static let waitMilliseconds: Int64 = 2000
+
+    /// Returns the offset of the file after whose sync the primary needs another confirmation. Nil if it needs none, or
+    /// if the caller already waits for that sync.
+    mutating func takeOwedFileOffset(at now: Int64) -> Int64? {
+        guard offset ?? 0 < askedOffset, let fileOffset = awaited?.fileOffset else { return nil }
+        if let wait, wait.fileOffset == fileOffset, now < wait.end - Self.waitMilliseconds / 2 { return nil }
+        wait = (fileOffset, now + Self.waitMilliseconds)
+        return fileOffset
+    }
 
     mutating func noteRequest(at streamOffset: Int64) { askedOffset = streamOffset }
 
