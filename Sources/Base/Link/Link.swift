@@ -23,6 +23,8 @@ package final class Link: @unchecked Sendable {
 
     private var ownsDescriptor = true
     private let input = InputBuffer()
+    /// It follows the recent messages, because a small block costs a twentieth of a large one.
+    private var firstReadByteCount = 16 << 10
     private var replies = ReplyParser()
     private lazy var commands = RequestBatch()
     private var partialCommand = PartialRequest()
@@ -108,7 +110,7 @@ package final class Link: @unchecked Sendable {
         var total = 0
         while !isConnecting, !isClosed, total < Self.portion {
             var code: Int32 = 0
-            let wanted = min(max(16 << 10, total), 64 << 10)
+            let wanted = min(max(firstReadByteCount, total), 64 << 10)
             let count = unsafe input.fill(atMost: wanted) { room, capacity in
                 defer { code = errno }
                 return unsafe transport.receive(into: room, capacity: capacity)
@@ -124,6 +126,7 @@ package final class Link: @unchecked Sendable {
                 end(LinkError(SystemError("recv", code: code)))
             }
         }
+        if total > 0 { firstReadByteCount = min(max(2 * total, firstReadByteCount / 2, 2000), 16 << 10) }
         return total
     }
 

@@ -99,7 +99,12 @@ extension Bytes {
         return elements
     }
 
-    public func begins(with text: String) -> Bool { self[0..<Swift.min(count, text.utf8.count)].text == text }
+    public func begins(with text: String) -> Bool {
+        var text = text
+        return text.withUTF8 { utf8 in
+            utf8.count <= count && (0..<utf8.count).allSatisfy { unsafe self[$0] == utf8[$0] }
+        }
+    }
 }
 
 extension [[UInt8]] {

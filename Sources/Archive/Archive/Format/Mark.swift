@@ -5,7 +5,8 @@ internal import ApusSystem
 
 /// Gives its time to the changes that follow it.
 package struct Mark: Equatable, Sendable {
-    private static let prefix = Array("apus-mark".utf8) + [Envelope.format]
+    private static let name = "apus-mark"
+    private static let prefix = Array(name.utf8) + [Envelope.format]
     private static let command = Array("*2\r\n$4\r\nPING\r\n$".utf8)
 
     /// 0 if the primary writes no archive any more.
@@ -28,9 +29,10 @@ package struct Mark: Equatable, Sendable {
 
     /// Returns nil for other bytes.
     package init?(_ argument: Bytes) {
+        guard argument.begins(with: Self.name) else { return nil }
         var reader = WireReader(argument)
         do {
-            guard try reader.raw(count: Self.prefix.count).array == Self.prefix else { return nil }
+            guard try reader.raw(count: Self.prefix.count)[Self.prefix.count - 1] == Envelope.format else { return nil }
             (timeline, history) = (try reader.varint(), try reader.varint())
             (offset, time, wallTime) = (try reader.offset(), try reader.time(), try reader.time())
             (archivedOffset, serial) = (try reader.offset(), try reader.offset())

@@ -150,7 +150,7 @@ enum ExecutionPlan: Equatable {
         if let obstacle {
             self.init(refusing: obstacle, "The gateway cannot run", "in a transaction on several shards")
         } else {
-            self = .transaction(TransactionKind(of: transaction.calls, isQueued: true, under: map))
+            self = .transaction(TransactionKind(of: Array(transaction.calls), isQueued: true, under: map))
         }
     }
 

@@ -13,12 +13,10 @@ package enum TransactionKind: Equatable, Sendable {
     /// It would be interactive, but a member of 1.1 lacks that. It runs at the home, on copies of its declared keys.
     case onCopies
 
-    /// - Parameter isQueued: whether the commands are those of a MULTI.
-    package init(
-        of commands: some Collection<(command: Command, arguments: Arguments)>,
-        isQueued: Bool,
-        under map: SlotMap
-    ) {
+    /// - Parameters:
+    ///   - commands: an array, because unspecialized code for a lazy collection would take a tenth of a MULTI's time.
+    ///   - isQueued: whether the commands are those of a MULTI.
+    package init(of commands: [(command: Command, arguments: Arguments)], isQueued: Bool, under map: SlotMap) {
         // Recorded changes name all their keys.
         guard commands.first?.command.traits.contains(.beginsBatch) != true else {
             self = .declared
@@ -41,12 +39,12 @@ package enum TransactionKind: Equatable, Sendable {
     }
 
     package init(of command: Command, _ arguments: Arguments, under map: SlotMap) {
-        self.init(of: CollectionOfOne((command: command, arguments: arguments)), isQueued: false, under: map)
+        self.init(of: [(command: command, arguments: arguments)], isQueued: false, under: map)
     }
 
     init(of request: TransactionRequest, under map: SlotMap) {
         self.init(
-            of: request.commands.lazy.map { (command: $0.command, arguments: $0.words.arguments) },
+            of: request.commands.map { (command: $0.command, arguments: $0.words.arguments) },
             isQueued: request.isQueued,
             under: map
         )

@@ -41,7 +41,9 @@ extension WireReader {
 
     mutating func list<Value: WireValue>() throws(MalformedMessage) -> [Value] {
         var values: [Value] = []
-        for _ in 0..<(try count()) { values.append(try value()) }
+        let count = try count()
+        values.reserveCapacity(min(count, 1024))
+        for _ in 0..<count { values.append(try value()) }
         return values
     }
 
