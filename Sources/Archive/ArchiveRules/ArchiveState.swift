@@ -81,6 +81,14 @@ package struct ArchiveState: Sendable {
     /// Whether waiting a moment may empty the spool.
     package var canUpload: Bool { uploadFailure == nil && (activeWriter != nil || queue.isEmpty) }
     package var hasDiskFailure: Bool { diskFailure != nil }
+    /// Whether the node has slots, or log that the archive lacks.
+    package var isPending: Bool { facts.hasShard || isSealing || !queue.isEmpty }
+
+    /// Whether a tick can wait for a second, because nothing is uploaded, tried again or doubted.
+    package func isAtRest(at now: ArchiveInstant) -> Bool {
+        queue.isEmpty && retries.isEmpty && !isSealing && facts.loss == nil
+            && (!facts.isEnabled || auditor?.isVerified(at: now.steady, facts.settings) == true)
+    }
 
     package func status(at now: ArchiveInstant) -> ArchiveStatus {
         var status = figures.status(at: now)
@@ -103,7 +111,7 @@ package struct ArchiveState: Sendable {
                 : progress?.restorableTime.map { ages.age(of: $0, at: now) }
         }
         status.hasNewGap = status.hasNewGap || facts.loss != nil
-        status.isPending = facts.hasShard || isSealing || !queue.isEmpty
+        status.isPending = isPending
         return status
     }
 

@@ -39,14 +39,38 @@ extension Archiver {
         syncThread.start(storage.lifecycle) { [self] in runRound(isRequested: $0) }
             && lanes.start(storage.lifecycle) { [self] in send($0.run(at: site)) }
             && storage.lifecycle.start("archive-spool", interrupt: spoolAlarm.ring) { [self] in
-                while !storage.lifecycle.hasEnded {
-                    spoolLog()
-                    if spool.hasUnpublished { syncThread.wake() }
-                    let spooled = spool.takeNew()
-                    send(.tick(facts(hasConsent: site.hasConsent), spooled: spooled))
-                    spoolAlarm.wait(milliseconds: 50)
-                }
+                runSpool(spool, site)
             }
+    }
+
+    /// The log has grown, or the `NodeFacts` may have changed.
+    func endRest() { if isSpoolResting.exchange(false, ordering: .sequentiallyConsistent) { spoolAlarm.ring() } }
+
+    /// The pause between two rounds of the spool's thread, while the archive has work and while it has none.
+    private static let roundMilliseconds: (working: Int64, resting: Int64) = (50, 1000)
+
+    /// The loop of the spool's thread.
+    private func runSpool(_ spool: Spool, _ site: SpoolSite) {
+        var growth = (offset: log.endOffset, time: Clock.steadyMilliseconds())
+        while !storage.lifecycle.hasEnded {
+            // This comes first, so that a change during the round rings the alarm.
+            let isQuiet = Clock.steadyMilliseconds() - growth.time >= Self.roundMilliseconds.working
+            isSpoolResting.store(isQuiet, ordering: .sequentiallyConsistent)
+            spoolLog()
+            if spool.hasUnpublished { syncThread.wake() }
+            let spooled = spool.takeNew()
+            send(.tick(facts(hasConsent: site.hasConsent), spooled: spooled))
+
+            let (offset, now) = (log.endOffset, now)
+            let rests = isQuiet && offset == growth.offset && rules.withLock { $0.isAtRest(at: now) }
+            if !rests { isSpoolResting.store(false, ordering: .sequentiallyConsistent) }
+            if offset != growth.offset { growth = (offset, now.steady) }
+            let sealTime = rests && marker != nil ? spooler.withLock { $0?.sealTime } : nil
+            let pause = rests ? Self.roundMilliseconds.resting : Self.roundMilliseconds.working
+            spoolAlarm.wait(
+                milliseconds: Int32(clamping: max(1, min(pause, sealTime.map { $0 - now.steady } ?? pause)))
+            )
+        }
     }
 
     private func facts(hasConsent: Bool) -> NodeFacts {

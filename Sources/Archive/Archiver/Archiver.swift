@@ -44,6 +44,8 @@ package final class Archiver: Sendable {
         /// Those that are not in the spool yet.
         var definitions: [ObjectName: Definitions] = [:]
         var mustSeal = false
+        /// When the rules last learned the end of the log, in steady seconds.
+        var loggedSecond: Int64 = 0
         /// Whether the sync thread has yet to switch the archive off.
         var isStopping = false
         /// Whether the last bounded wait for a sync has ended without it.
@@ -60,6 +62,8 @@ package final class Archiver: Sendable {
     /// Whether a thread holds `spooler` in `spoolLog`.
     let isSpooling = Atomic(false)
     let spoolAlarm = Alarm()
+    /// Whether the thread of the spool may sleep long, because the log has not grown lately.
+    let isSpoolResting = Atomic(false)
     let syncThread = SyncThread()
     let lanes = JobLanes()
 
@@ -112,6 +116,7 @@ package final class Archiver: Sendable {
                     )
                 },
                 requestTending: { [unowned self] in tendSoon() },
+                didMark: { [unowned self] in endRest() },
                 spool: { [unowned self] in saveLog($0) },
                 syncSpool: { [unowned self] in syncLog($0) }
             )
@@ -123,6 +128,7 @@ package final class Archiver: Sendable {
                 spareImportedKeys(parts)
             }
             send(.diskFailed(nil))
+            endRest()
             tendSoon()
             return marker
         } catch {
@@ -189,6 +195,7 @@ package final class Archiver: Sendable {
             spareImportedKeys(parts)
             return parts.claims.claim != former && parts.marker != nil
         }
+        endRest()
         if isNews { tendSoon() }
     }
 
@@ -214,9 +221,12 @@ package final class Archiver: Sendable {
             if rules.withLock({ $0.hasDiskFailure }) { send(.diskFailed(nil)) }
             return
         }
-        parts.withLock { $0.settings = configuration.archive }
         let recovering = storage.core.conditions.current.recoveringSlots
         parts.withLock { parts in
+            if parts.settings != configuration.archive {
+                parts.settings = configuration.archive
+                endRest()
+            }
             if exchange(&parts.claims.recoveringSlots, with: recovering) != recovering {
                 parts.marker?.adopt(parts.claims, donors: [Note.outsideDonor])
             }
@@ -246,6 +256,12 @@ package final class Archiver: Sendable {
         guard let timeline = marker.ownTimeline(in: log.history) else { return }
         logConfirmation()
         noteDefinitions(of: timeline.id, at: clock.time(), evenIfUnchanged: false)
+        // While the log stands still, only the age of a base can make another one due.
+        let second = executor.now / 1000
+        guard
+            parts.withLock({ exchange(&$0.loggedSecond, with: second) }) != second
+                || !isSpoolResting.load(ordering: .relaxed)
+        else { return }
         send(.logged(LogPosition(timeline: timeline.id, offset: log.endOffset, time: clock.time())))
     }
 
@@ -325,9 +341,16 @@ package final class Archiver: Sendable {
         return status
     }
 
+    /// See `ArchiveStatus.isPending`. It is much cheaper than the whole status.
+    package var isPending: Bool {
+        let isOn = parts.withLock { $0.marker != nil }
+        return rules.withLock { (isOn || $0.hasDiskFailure) && $0.isPending }
+    }
+
     /// Does what an operator does by creating the file `adopt`.
     package func giveConsent() throws {
         if let spool = parts.withLock({ $0.spool }) { try spool.write([], to: SpoolSite.consentFile) }
+        endRest()
     }
 
     package func resetStatistics() { send(.statisticsReset) }

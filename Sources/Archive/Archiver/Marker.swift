@@ -87,6 +87,8 @@ final class Marker: ChangeMarker {
     private let context: @Sendable (_ database: Int) -> MarkContext
     /// Asks the archiver to log the due note now, and not at its next tick.
     private let requestTending: @Sendable () -> Void
+    /// Tells the thread of the spool that the log grows. No bytes come after a pause without a mark.
+    private let didMark: @Sendable () -> Void
     private let spool: @Sendable (ArchiveWait) -> Void
     private let syncSpool: @Sendable (ArchiveWait) -> Void
     /// That of the last mark; 0 if the next bytes need one anyway.
@@ -99,13 +101,14 @@ final class Marker: ChangeMarker {
         databaseCount: Int,
         context: @escaping @Sendable (_ database: Int) -> MarkContext,
         requestTending: @escaping @Sendable () -> Void,
+        didMark: @escaping @Sendable () -> Void,
         spool: @escaping @Sendable (ArchiveWait) -> Void,
         syncSpool: @escaping @Sendable (ArchiveWait) -> Void
     ) {
         (self.clock, self.databaseCount, self.requestTending, self.spool) = (
             clock, databaseCount, requestTending, spool
         )
-        (self.context, self.syncSpool) = (context, syncSpool)
+        (self.context, self.didMark, self.syncSpool) = (context, didMark, syncSpool)
         state = Mutex(State(owner: owner))
     }
 
@@ -114,7 +117,8 @@ final class Marker: ChangeMarker {
     var isDue: Bool { clock.time() != markedTime.load(ordering: .acquiring) }
 
     func mark(at offset: Int64, in history: ReplicationHistory, database: Int) -> [UInt8] {
-        state.withLock { state in
+        didMark()
+        return state.withLock { state in
             var mark = Mark(of: 0, offset: offset, time: clock.time())
             guard !state.isEnding else { return state.ownTimeline(in: history) == nil ? [] : mark.encoded }
             mark.timeline = state.ownTimeline(in: history) ?? begin(at: mark, in: history, &state)
@@ -221,6 +225,7 @@ final class Marker: ChangeMarker {
 
     func follow(record: Bytes) {
         guard let mark = Mark(record) else { return }
+        didMark()
         clock.observe(mark.time)
         markedTime.store(0, ordering: .releasing)
         state.withLock { state in

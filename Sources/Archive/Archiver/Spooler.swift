@@ -143,11 +143,13 @@ struct Spooler {
     /// Returns why log was dropped since the last call; nil if none was.
     mutating func takeLoss() -> String? { exchange(&recentLoss, with: loss) }
 
-    mutating func sealIfDue(isUrgent: Bool) {
+    /// When the open segment must be sealed, in steady milliseconds.
+    var sealTime: Int64 {
         // While the store or the disk is away, fewer and larger objects are uploaded sooner afterwards.
-        let interval = spool.hasWaitingLog ? max(settings.intervalMilliseconds, 60_000) : settings.intervalMilliseconds
-        if isUrgent || Clock.steadyMilliseconds() - sealedAt >= interval { seal() }
+        sealedAt + (spool.hasWaitingLog ? max(settings.intervalMilliseconds, 60_000) : settings.intervalMilliseconds)
     }
+
+    mutating func sealIfDue(isUrgent: Bool) { if isUrgent || Clock.steadyMilliseconds() >= sealTime { seal() } }
 
     /// The next bytes that count follow a mark.
     mutating func close(forgettingLog: Bool = false) {

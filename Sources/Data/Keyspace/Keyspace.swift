@@ -227,6 +227,12 @@ public final class Keyspace {
         memory.releasePages(budget: budget, keepsSome: keepsSome)
     }
 
+    /// Whether a slice of expiry, rehashing or lazy freeing may find anything to do.
+    public var hasWorkForSlices: Bool {
+        let mayExpire = !databasesWithExpiries.members.isEmpty || listedCollectionCount > 0
+        return mayExpire && lazyExpiry == .remove || !dueHashes.isEmpty || !resizing.isEmpty || !lazyFreeList.isEmpty
+    }
+
     /// Lets `releaseMemory` also return the free memory that it keeps, as far as none was needed since the last call.
     public func noteIdleMemory() { memory.endPeriod() }
 

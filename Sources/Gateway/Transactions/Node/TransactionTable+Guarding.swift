@@ -5,6 +5,7 @@ package import ApusCommands
 public import ApusEngine
 internal import ApusKeyspace
 package import ApusProtocol
+internal import Synchronization
 
 extension TransactionTable: KeyGuard {
     /// The reason follows.
@@ -84,6 +85,7 @@ extension TransactionTable: KeyGuard {
     ///
     /// - Returns: the transactions that their entry nodes have left open.
     public func tend(on executor: Executor) -> [Recovery.InDoubt] {
+        guard isActive || !state.withLock({ $0.keptReplies.isEmpty }) else { return [] }
         let shard = ShardAccess(executor)
         if isActive, let map = executor.core.conditions.current.slotMap { followMembership(under: map, on: executor) }
         freeClosedDrafts(on: executor)

@@ -47,6 +47,20 @@ public final class Maintainer {
     /// No step begins if it would probably end later than this. The margin is for page faults and system calls.
     private static let sliceMicroseconds: Int64 = 15
 
+    /// Returns whether `maintain` may find work. It locks the partition only once, so an idle node pays little.
+    public func needsMaintenance(_ partition: Int) -> Bool {
+        guard !executor.settings.hasColdValues, !executor.tracker.remembersTooManyKeys else { return true }
+        var hasWork = true
+        _ = executor.tryWithPartitions(.only(partition)) {
+            let keyspace = call.keyspace(ofSlot: partition)
+            if core.isClusterEnabled { core.occupancy.note(partition, hasKeys: keyspace.totalCount > 0) }
+            hasWork =
+                keyspace.hasWorkForSlices || keyspace.collectReturnedBlocks(atMost: Self.freedBlocks)
+                || keyspace.releaseMemory(budget: 1)
+        }
+        return hasWork
+    }
+
     /// Does a slice of each kind of work, except for defragmentation.
     ///
     /// - Parameters:

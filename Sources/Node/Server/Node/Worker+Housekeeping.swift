@@ -93,9 +93,8 @@ extension Worker {
             }
         }
         // A worker with few partitions does more slices for each. It has none if there are more workers than partitions.
-        for _ in 0..<max(2, 8 / max(1, housekeeping.partitions.count)) {
-            housekeeping.partitions.forEach { maintain($0) }
-        }
+        let due = housekeeping.partitions.filter(executor.maintainer.needsMaintenance)
+        for _ in 0..<max(2, 8 / max(1, housekeeping.partitions.count)) { due.forEach { maintain($0) } }
         // During a flood, the cluster's thread has messages that neither its mailbox nor its links count.
         if index == 0, busByteCount >= 128 << 10 { housekeeping.busFloodEnd = executor.now + 1000 }
         if executor.now / 1000 != housekeeping.lastSecond {
