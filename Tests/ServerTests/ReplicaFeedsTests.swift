@@ -22,10 +22,12 @@ import Testing
         feeds.add(makeClient(role: .replica(replica)))
         (replica.phase, replica.offset) = (.loads, 10)
 
-        #expect(!feeds.canFeed(upTo: 11))
+        func nextTime(upTo end: Int64) -> Int64? { feeds.nextTime(upTo: end) { _, bytes in 100 + bytes.lowerBound } }
+
+        #expect(nextTime(upTo: 11) == nil)
         replica.phase = .online
-        #expect(feeds.canFeed(upTo: 11) && !feeds.canFeed(upTo: 10))
+        #expect(nextTime(upTo: 11) == 110 && nextTime(upTo: 10) == nil)
         replica.isSocketFull = true
-        #expect(!feeds.canFeed(upTo: 11))
+        #expect(nextTime(upTo: 11) == nil)
     }
 }

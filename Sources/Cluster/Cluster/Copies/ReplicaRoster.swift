@@ -26,6 +26,8 @@ public struct ReplicaRoster: Equatable, Sendable {
         /// The addresses of a replica that may not name its id; empty for Apus.
         let hosts: [String]
         let ports: [Int]
+        /// See `separation(of:)`.
+        let separation: Int
 
         func matches(_ claim: ReplicaClaim) -> Bool {
             guard let claimed = claim.id else { return hosts.contains(claim.host) && ports.contains(claim.port) }
@@ -54,10 +56,23 @@ public struct ReplicaRoster: Equatable, Sendable {
     /// Whether the replica is a member that could be elected.
     public func counts(_ claim: ReplicaClaim) -> Bool { witnesses.contains { $0.matches(claim) } }
 
+    /// Tells how unlikely a replica is to fail together with this node. Another zone counts more than another host.
+    ///
+    /// - Returns: nil unless the replica counts.
+    public func separation(of claim: ReplicaClaim) -> Int? { witnesses.first { $0.matches(claim) }?.separation }
+
     /// Returns the offsets that count for the write quorum, greatest first. A member counts once.
     public func offsets(among confirmations: [(claim: ReplicaClaim, offset: Int64)]) -> [Int64] {
-        witnesses.compactMap { witness in confirmations.lazy.filter { witness.matches($0.claim) }.map(\.offset).max() }
-            .sorted(by: >)
+        var offsets: [Int64] = []
+        offsets.reserveCapacity(witnesses.count)
+        for witness in witnesses {
+            var greatest: Int64?
+            for index in confirmations.indices where witness.matches(confirmations[index].claim) {
+                greatest = max(greatest ?? .min, confirmations[index].offset)
+            }
+            if let greatest { offsets.insert(greatest, at: offsets.firstIndex { $0 < greatest } ?? offsets.count) }
+        }
+        return offsets
     }
 }
 
@@ -72,7 +87,10 @@ extension ReplicaRoster {
             let node = core.nodes[index]
             let hosts = node.hasIdentity ? [] : [node.ip, node.inbound.map { core.links[$0].peerIP } ?? node.ip]
             let ports = [node.port, node.tlsPort].filter { $0 != 0 }.map(Int.init)
-            return Witness(id: node.id, run: node.presence.run, hosts: hosts, ports: ports)
+            let zones = [node, core.myself].map(\.announcement.availabilityZone)
+            let isInOtherZone = !zones.contains("") && zones[0] != zones[1]
+            let separation = (isInOtherZone ? 2 : 0) + (node.ip == core.myself.ip ? 0 : 1)
+            return Witness(id: node.id, run: node.presence.run, hosts: hosts, ports: ports, separation: separation)
         }
     }
 }

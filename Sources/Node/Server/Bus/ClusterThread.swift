@@ -49,6 +49,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// Whether an effect has given the first worker a task since the last request began.
     private var hasBusyWorker = false
     private var tickCount = 0
+    /// What `ClusterPort.servingIdentity` was last computed from.
+    private var toldNames: (map: SlotMap, cluster: ClusterID?, node: NodeID)?
     private var usageMeter = UsageMeter()
     lazy var keeper = SharedStateKeeper(configuration)
     /// Whether the last published message of another node was dropped.
@@ -127,8 +129,15 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         if let heard = state.logicalTime(at: now) { clock.observe(heard) }
         let own = clock.exactTime()
         state.noteLogicalTime(own, at: now)
-        state.noteArchive(isPending: node.archiver.status?.isPending == true)
-        guard let map = node.core.conditions.current.slotMap, case let id = state.myself.id.description else { return }
+        state.noteArchive(isPending: node.archiver.isPending)
+        guard let map = node.core.conditions.read({ $0.slotMap }) else { return }
+        let names = (map: map, cluster: state.clusterID, node: state.myself.id)
+        if let told = exchange(&toldNames, with: names), told.map === map, told.cluster == names.cluster,
+            told.node == names.node
+        {
+            return
+        }
+        let id = names.node.description
         let identity = (cluster: state.clusterID?.description ?? id, node: id)
         // A node without slots is healthy by itself if the cluster needs no full coverage.
         let isServing = map.health == .ok && map.owner(of: 0) != nil && map.owner(of: slotCount - 1) != nil
@@ -248,7 +257,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
                 // A replica may have confirmed changes before the bus has told its role.
                 node.core.post(
                     .perform { [replication = node.replication] _ in
-                        replication.writeQuorum.replicaDidConfirm(replication)
+                        replication.writeQuorum.countConfirmations(replication, at: Clock.steadyMicroseconds())
                     },
                     to: 0
                 )

@@ -102,6 +102,7 @@ extension Node {
         guard let offset, !awaitsMessages else {
             return executor.maintainer.afterNextTick { $0.worker.node.reportPausedOffset($0, report) }
         }
+        replication.flushReplicas()
         report(UInt64(clamping: offset))
     }
 

@@ -1,5 +1,7 @@
 // The clients of a worker that get a snapshot or the change log.
 
+internal import ApusEngine
+
 /// Thread: the worker's.
 struct ReplicaFeeds {
     /// In the order in which they were added. The caller may close clients while it iterates.
@@ -15,11 +17,15 @@ struct ReplicaFeeds {
 
     mutating func remove(_ client: Client) { clients.removeAll { $0 === client } }
 
-    /// Whether an online replica lacks changes before `endOffset`, and its socket may take more.
-    func canFeed(upTo endOffset: Int64) -> Bool {
-        clients.contains { client in
-            guard let replica = client.replica else { return false }
-            return replica.isOnline && !replica.isSocketFull && replica.offset < endOffset
+    /// Returns when the first replica must get changes before `endOffset`; nil if none can take any.
+    ///
+    /// - Parameter dueTime: returns the time for the client with an id, which lacks these bytes.
+    func nextTime(upTo endOffset: Int64, dueTime: (Int64, Range<Int64>) -> Int64) -> Int64? {
+        var first: Int64?
+        for client in clients {
+            guard let bytes = client.replica?.bytes(before: endOffset) else { continue }
+            first = min(first ?? .max, dueTime(client.id, bytes))
         }
+        return first
     }
 }

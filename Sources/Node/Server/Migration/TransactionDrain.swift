@@ -36,6 +36,7 @@ struct TransactionDrain {
             migrations.core.onFirstWorker { $0.withPartitions($0.core.partitions.all) {} }
             offsets = (storage.changeLog.lastChangeOffset, storage.appendOnlyFile.endOffset)
             migrations.replication.writeQuorum.askReplicas(migrations.replication, isRepeated: true)
+            migrations.replication.flushReplicas()
             return false
         }
         let quorum = migrations.replication.writeQuorum

@@ -224,7 +224,7 @@ extension Node {
         log.notice("Perform auto failover to replica \(id) on shutdown.")
         // This command must end the stream. If the successor missed a later one, this node would need a full copy.
         storage.changeLog.append(command: "CLUSTER", "FAILOVER", "FORCE", "REPLICAID", id.description)
-        core.wake(workers: storage.changeLog.readingWorkers)
+        replication.flushReplicas()
         return true
     }
 

@@ -9,21 +9,26 @@ internal import Glibc
 internal import Synchronization
 
 extension Worker {
-    /// Sends new changes to this worker's online replicas, as far as their sockets take them.
+    /// Sends the changes that are due to this worker's online replicas, as far as their sockets take them.
     func feedReplicas() {
-        for client in replicaFeeds.clients where !client.isClosed { feed(client) }
-    }
-
-    /// Whether a replica can get changes now.
-    var canFeedReplicas: Bool {
-        if replicaFeeds.isEmpty { return false }  // Saves time, because this is asked after each turn.
-        return replicaFeeds.canFeed(upTo: node.storage.changeLog.endOffset)
-    }
-
-    private func feed(_ client: Client) {
-        guard let replica = client.replica, replica.isOnline, !replica.isSocketFull, !client.hasOutput, !hasEnded else {
-            return
+        let (end, quorum) = (node.storage.changeLog.endOffset, node.replication.writeQuorum)
+        for client in replicaFeeds.clients where !client.isClosed {
+            guard let replica = client.replica, let bytes = replica.bytes(before: end), !client.hasOutput, !hasEnded,
+                quorum.dueTime(of: client.id, lacking: bytes) <= housekeeping.turnStart
+            else { continue }
+            feed(replica, on: client)
+            if !client.isClosed { quorum.didFeed(client.id, with: bytes.lowerBound..<replica.offset) }
         }
+    }
+
+    /// The milliseconds until a replica must get changes; nil if none can take any.
+    var timeToNextFeed: Int64? {
+        let (end, quorum) = (node.storage.changeLog.endOffset, node.replication.writeQuorum)
+        let now = housekeeping.turnStart
+        return replicaFeeds.nextTime(upTo: end, dueTime: quorum.dueTime).map { (max($0, now) - now + 999) / 1000 }
+    }
+
+    private func feed(_ replica: Replica, on client: Client) {
         while true {
             switch node.storage.changeLog.read(from: replica.offset, by: client.id) {
             case .nothingNew: return
@@ -84,7 +89,8 @@ extension Worker {
                 phase: replica.phase,
                 confirmedAt: executor.now,
                 catchUpOffset: replica.catchUpOffset,
-                followsOpenSlots: replica.followsOpenSlots
+                followsOpenSlots: replica.followsOpenSlots,
+                isOnOwnHost: client.isLocal || client.peer.host == client.local.host
             ),
             of: client.id
         )
@@ -132,12 +138,11 @@ extension Worker {
             )
         }
         // With `min-replicas-to-write` or a write quorum, writes may be possible again.
-        let conditions = core.conditions.current
-        if conditions.writeRefusal == .tooFewReplicas || conditions.awaitsReplicas {
+        if core.conditions.read({ $0.writeRefusal == .tooFewReplicas || $0.awaitsReplicas }) {
             node.replication.updateWriteRefusal(configuration)
         }
         node.storage.confirmationWaits.answer(now: now)
-        node.replication.writeQuorum.replicaDidConfirm(node.replication)
+        node.replication.writeQuorum.replicaDidConfirm(client.id, offset: offset, node.replication)
     }
 
     /// Closes the connections of replicas, because the replication ID is new. They connect again, and continue if they

@@ -136,12 +136,13 @@ package final class Worker: @unchecked Sendable {
         pulse.mark(Clock.coarseMonotonicMilliseconds())
         let isCopying = executor.isInSnapshot && continueSnapshot()
         guard !agenda.hasReadyClients, !agenda.hasMessages, !isCopying, !doIdleWork(), inbox.prepareToSleep(),
-            !canReleaseReplies, !canReleaseMessages, !canFeedReplicas, gateway?.hasWork != true,
+            !canReleaseReplies, !canReleaseMessages, gateway?.hasWork != true,
             !haveConditionsChanged  // A change wakes only workers that already sleep.
         else { return 0 }
+        var time = max(0, min(housekeeping.nextTime, executor.firstDeadline, gateway?.nextTime ?? .max) - executor.now)
         // No message reports the end of another worker's slow command, so the worker tries again after a millisecond.
-        if executor.hasBusySessions { return 1 }
-        let time = max(0, min(housekeeping.nextTime, executor.firstDeadline, gateway?.nextTime ?? .max) - executor.now)
+        if executor.hasBusySessions { time = 1 }
+        if !replicaFeeds.isEmpty, let feed = timeToNextFeed { time = min(time, feed) }
         guard pushBatch.isEmpty else { return Int32(clamping: min(time, (timeToNextPushes + 999_999) / 1_000_000)) }
         return Int32(clamping: time)
     }

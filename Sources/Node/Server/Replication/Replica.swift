@@ -60,6 +60,11 @@ package final class Replica {
     /// Whether changes are sent to the replica.
     var isOnline: Bool { phase == .online }
 
+    /// The bytes before `endOffset` that the replica lacks; nil if there are none, or if it can take none now.
+    func bytes(before endOffset: Int64) -> Range<Int64>? {
+        isOnline && !isSocketFull && offset < endOffset ? offset..<endOffset : nil
+    }
+
     /// - Parameter peer: the address at the other end of the connection.
     package func claim(from peer: String) -> ReplicaClaim {
         ReplicaClaim(id: nodeID, run: run, host: announcedHost.isEmpty ? peer : announcedHost, port: port)
@@ -78,6 +83,7 @@ package struct ReplicaReport: Sendable {
     var confirmedAt: Int64
     var catchUpOffset: Int64 = 0
     var followsOpenSlots = false
+    var isOnOwnHost = false
 
     package var host: String { claim.host }
     package var port: Int { claim.port }

@@ -148,6 +148,9 @@ package final class Replication: Sendable {
             state.receivers.removeAll { $0.clientID == id }
             if state.replicas.isEmpty { state.aloneSince = now }
         }
+        writeQuorum.replicaDidLeave(id)
+        // Another replica may have taken its place in the quorum.
+        core.wake(workers: storage.changeLog.readingWorkers)
     }
 
     /// The number of online replicas that have confirmed `offset`.
@@ -164,12 +167,29 @@ package final class Replication: Sendable {
     /// The offset that the given number of replicas have confirmed; nil if there are too few. In a cluster, only members
     /// that could be elected count. Elsewhere a server counts, but no program without a port, such as a backup tool.
     func offset(confirmedBy count: Int) -> Int64? {
-        let confirmations = state.withLock { $0.replicas.values.filter { $0.phase == .online } }
-            .map { (claim: $0.claim, offset: $0.offset >= $0.catchUpOffset ? $0.offset : 0) }
+        let confirmations = state.withLock { state in
+            var confirmations: [(claim: ReplicaClaim, offset: Int64)] = []
+            confirmations.reserveCapacity(state.replicas.count)
+            for replica in state.replicas.values where replica.phase == .online {
+                confirmations.append((replica.claim, replica.offset >= replica.catchUpOffset ? replica.offset : 0))
+            }
+            return confirmations
+        }
         let offsets =
             cluster?.roster.withLock { $0.offsets(among: confirmations) }
             ?? confirmations.filter { $0.claim.port != 0 }.map(\.offset).sorted(by: >)
         return offsets.count < count ? nil : offsets[count - 1]
+    }
+
+    /// The replicas that count as in `offset(confirmedBy:)`, and have caught up.
+    var quorumCandidates: [ThriftyQuorum.Candidate] {
+        let roster = cluster?.roster.withLock { $0 }
+        return state.withLock { $0.replicas }.compactMap { id, replica in
+            guard replica.phase == .online, replica.offset >= replica.catchUpOffset else { return nil }
+            let alone = replica.port == 0 ? nil : replica.isOnOwnHost ? 0 : 1
+            let separation = if let roster { roster.separation(of: replica.claim) } else { alone }
+            return separation.map { ThriftyQuorum.Candidate(id: id, separation: $0) }
+        }
     }
 
     /// Whether every online replica has confirmed `offset`.
@@ -208,6 +228,7 @@ package final class Replication: Sendable {
     /// `repl-diskless-sync-delay`, so that more replicas can share it. Without its write quorum, a primary takes no
     /// writes, so it waits only for the replicas that connect at the same moment.
     private func isSnapshotDue(_ configuration: Configuration, now: Int64) -> Bool {
+        guard state.withLock({ !$0.receivers.isEmpty }) else { return false }
         let quorum = configuration.replicaWriteQuorum
         let lacksQuorum = quorum > 0 && offset(confirmedBy: quorum) == nil
         return state.withLock { state in
@@ -410,9 +431,15 @@ package final class Replication: Sendable {
         core.conditions.change { ($0.isReplica, $0.isStale, $0.isReadOnly) = (isReplica, isStale, isReadOnly) }
     }
 
-    /// Asks the replicas to confirm their offsets at once.
+    /// Asks all replicas to confirm their offsets at once.
     package func askForOffsets() {
-        storage.changeLog.append(command: "REPLCONF", "GETACK", "*")
+        _ = storage.changeLog.appendQuestion()
+        flushReplicas()
+    }
+
+    /// Sends the log so far to all replicas, without waiting for their next batch.
+    package func flushReplicas() {
+        writeQuorum.flush(upTo: storage.changeLog.endOffset)
         core.wake(workers: storage.changeLog.readingWorkers)
     }
 }

@@ -1,12 +1,13 @@
 // `replica-write-quorum`: a reply confirms a change only when enough replicas have it.
 //
 // Replies wait until then (`Worker+HeldReplies`), also those of reads, since a read may show a change that could still be
-// lost. `Eligibility` has the matching rules for failovers.
+// lost. `Eligibility` has the matching rules for failovers, and `ThriftyQuorum` chooses the replicas that are asked first.
 
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.
@@ -18,6 +19,8 @@ package final class WriteQuorum: Sendable {
     private let confirmed = Atomic<Int64>(.max)
     /// The offset up to which the replicas were last asked to confirm the changes.
     private let asked = Atomic<Int64>(0)
+    /// No other lock is taken while it is locked.
+    private let thrift = Mutex(ThriftyQuorum())
 
     /// The workers that may still have replies from the time when this node was a primary.
     private let demotedWorkerCount = Atomic<Int>(0)
@@ -79,15 +82,35 @@ package final class WriteQuorum: Sendable {
         } else if old == 0, new > 0 {
             // A new primary does not know which of its changes the other replicas have.
             confirmed.store(0, ordering: .releasing)
+            thrift.withLock { $0 = ThriftyQuorum() }
         }
     }
 
     func forgetConfirmations() { if isOn { confirmed.store(0, ordering: .releasing) } }
 
-    /// After a replica's ACK, advances `confirmed` if possible, and wakes the workers to send held replies.
-    func replicaDidConfirm(_ replication: Replication) {
+    // MARK: Confirmations
+
+    /// Handles the ACK of the replica with the client `id`.
+    func replicaDidConfirm(_ id: Int64, offset: Int64, _ replication: Replication) {
+        guard isOn else { return }
+        let now = Clock.steadyMicroseconds()
+        thrift.withLock { $0.didConfirm(id, offset: offset, at: now) }
+        if !hasConfirmed(offset) { countConfirmations(replication, at: now) }
+    }
+
+    /// Advances `confirmed` if possible, and wakes the workers to send held replies.
+    func countConfirmations(_ replication: Replication, at now: Int64) {
         let size = size.load(ordering: .relaxed)
         guard size > 0, let offset = replication.offset(confirmedBy: size), !hasConfirmed(offset) else { return }
+        let needsChoice = thrift.withLock { thrift in
+            // No worker asks again before `confirmed` has changed, so the next question is not taken for this one.
+            if offset >= asked.load(ordering: .relaxed) { thrift.didReachQuorum(offset: offset, at: now) }
+            return thrift.needsChoice(at: now)
+        }
+        if needsChoice {
+            let candidates = replication.quorumCandidates
+            thrift.withLock { $0.choose(size, among: candidates, at: now) }
+        }
         confirmed.store(offset, ordering: .releasing)
         replication.core.wakeWorkers()
         askReplicas(replication)
@@ -101,6 +124,23 @@ package final class WriteQuorum: Sendable {
         guard isMissing(replication.storage.changeLog), isRepeated || hasConfirmed(asked.load(ordering: .relaxed))
         else { return }
         asked.store(end, ordering: .relaxed)
-        replication.askForOffsets()
+        let (offset, now) = (replication.storage.changeLog.appendQuestion(), Clock.steadyMicroseconds())
+        thrift.withLock { $0.didAsk(upTo: offset, at: now) }
+        replication.core.wake(workers: replication.storage.changeLog.readingWorkers)
     }
+
+    // MARK: Feeding
+
+    /// Returns when a replica must get the bytes that it lacks, in steady microseconds.
+    func dueTime(of id: Int64, lacking bytes: Range<Int64>) -> Int64 {
+        isOn ? thrift.withLock { $0.dueTime(of: id, lacking: bytes) } : .min
+    }
+
+    func didFeed(_ id: Int64, with bytes: Range<Int64>) {
+        guard isOn, case let now = Clock.steadyMicroseconds() else { return }
+        thrift.withLock { $0.didFeed(id, with: bytes, at: now) }
+    }
+
+    func flush(upTo offset: Int64) { thrift.withLock { $0.flush(upTo: offset) } }
+    func replicaDidLeave(_ id: Int64) { thrift.withLock { $0.remove(id) } }
 }

@@ -196,12 +196,19 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     /// Appends a command for the replicas only, such as PING, unless the log is not kept or follows a primary.
     package func append(command: String...) { append(words: command) }
-    package func append(words: [String]) {
-        let command = ChangeGroup.command(words)
+    package func append(words: [String]) { _ = append(message: ChangeGroup.command(words)) }
+
+    /// Appends REPLCONF GETACK in the same way, and returns the offset after it.
+    package func appendQuestion() -> Int64 { append(message: Self.question) }
+
+    private static let question = ChangeGroup.command(["REPLCONF", "GETACK", "*"])
+
+    private func append(message: [UInt8]) -> Int64 {
         state.withLock { state in
-            guard state.isKept, !state.followsPrimary else { return }
+            guard state.isKept, !state.followsPrimary else { return state.end }
             markIfDue(&state)
-            append(command, to: &state)
+            append(message, to: &state)
+            return state.end
         }
     }
 
