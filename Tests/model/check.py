@@ -102,6 +102,12 @@ SMALL = [
     without("transactions", "SAVED_DECISION", ALL_OR_NOTHING, f"{TWO_SHARDS} DISK_FAULTS=1"),
     without("transactions", "SAVED_COMMIT", ALL_OR_NOTHING, f"{TWO_SHARDS} DISK_FAULTS=1"),
     without("transactions", "HIDDEN_KEYS", "isolation", f"{TWO_SHARDS} DISK_FAULTS=1 READER=1"),
+    Configuration(
+        "transactions", "3 shards, early answers, a failing disk", "ATTEMPTS=1 EARLY=1 DISK_FAULTS=1 READER=1"
+    ),
+    without("transactions", "LATE_FORGET", ALL_OR_NOTHING, f"{TWO_SHARDS} EARLY=1"),
+    without("transactions", "SAME_CHANGES", "repliesAreTrue", f"{TWO_SHARDS} EARLY=1"),
+    without("transactions", "CONFIRMED_RELEASE", ALL_OR_NOTHING, f"{TWO_SHARDS} EARLY=1"),
     Configuration("scripts", "2 scripts, a transaction, 1 fault", "FAULTS=1"),
     Configuration("scripts", "endless clients, no faults", ENDLESS),
     without("scripts", "UNDO_OF_CALLS", ALL_OR_NOTHING),
@@ -168,6 +174,7 @@ LARGE = [
     without("migration", "VOTE_ENDS_WITH_EPOCH", ONE_OWNER, "ELECTIONS=3 CANDIDATES=14"),
     Configuration("transactions", "3 shards, 2 attempts, 4 faults, a reader", "FAULTS=4 READER=1"),
     Configuration("transactions", "2 shards, 3 attempts, 3 faults", "PARTICIPANTS=1 ATTEMPTS=3 FAULTS=3"),
+    Configuration("transactions", "3 shards, 2 attempts, 3 faults, early answers", "FAULTS=3 EARLY=1"),
     Configuration("transactions", "reaches a commit after all faults", "PARTICIPANTS=1", "noLateCommit"),
     without("transactions", "REFUSAL", ALL_OR_NOTHING, TWO_SHARDS),
     without("transactions", "KEPT_DECISION", ALL_OR_NOTHING, TWO_SHARDS),

@@ -10,6 +10,8 @@
  *   because a confirmation may follow each entry.
  * - A failing disk confirms nothing until it is repaired or its node restarts. The shard drops its held answers, sends
  *   later ones at once, and refuses prepare and decide as it refuses any write.
+ * - With EARLY, a participant may answer the entry node's commit at once, and its client then has the result. A part that
+ *   is not repeatable, such as SPOP, may have another result than in a later run.
  * - A shard stands for the owner of one slot. failover.pml and migration.pml show that there is one at a time.
  * - From each state, `settle` loses all messages and the entry node, and runs the recovery without further faults.
  *
@@ -31,6 +33,9 @@
 #define SAVED_DECISION 12    /* A home whose disk fails tells no decision. */
 #define SAVED_COMMIT 13      /* A participant whose disk fails confirms no commit. */
 #define HIDDEN_KEYS 14       /* A home whose disk fails lets no one read the keys of a decision. */
+#define LATE_FORGET 15       /* An early answer to commit lets no home forget. */
+#define SAME_CHANGES 16      /* Only a commit that would make the same changes again is answered early. */
+#define CONFIRMED_RELEASE 17 /* A participant that has the intent again confirms no early commit. */
 #ifndef WITHOUT
 #define WITHOUT 0
 #endif
@@ -51,6 +56,9 @@
 #ifndef READER
 #define READER 0
 #endif
+#ifndef EARLY
+#define EARLY 0 /* whether participants answer commit before their quorum */
+#endif
 #ifndef INVARIANT
 #define INVARIANT (allOrNothing && repliesAreTrue && noOpenRecord && isolation)
 #endif
@@ -61,6 +69,8 @@
 /* The logs. A record is the number of the attempt that has an intent or, at the home, a decision. */
 byte record[3], safeRecord[3];
 byte applied[3], safeApplied[3]; /* how often the shard has run its commands */
+byte result, safeResult;         /* one bit for each shard: what its last run has chosen */
+bit isRandom;                    /* whether the first participant's part is not repeatable */
 byte failingDisks;               /* one bit for each shard */
 
 /* The memory of the home, with one bit for each attempt. */
@@ -76,7 +86,8 @@ bit hasFormerHome;
 #define COMMIT 5
 #define COMMITTED 6
 #define ABORT 7
-#define KINDS 8
+#define ANSWERED_EARLY 8
+#define KINDS 9
 byte sent[KINDS], held[KINDS];
 #define one(a, p) (1 << (2 * ((a) - 1) + (p) - 1))
 #define all(a) (one(a, 1) | one(a, LAST))
@@ -86,6 +97,7 @@ byte sent[KINDS], held[KINDS];
 mtype = { idle, preparing, deciding, committed };
 mtype phase = idle;
 byte attempt;
+bit hasResult, seenResult; /* of the first participant */
 
 /* The reader. It watches the participants, reads the home, and then reads the participants. */
 byte readerStep;
@@ -101,12 +113,14 @@ hidden byte i, k;
 #define answersAtOnce(s) (isSafe(s) || isFailing(s))
 #define diskAllows(s, rule) (!isFailing(s) || !uses(rule))
 #define isWhole(count) (applied[HOME] == count && applied[1] == count && applied[LAST] == count)
+#define resultOf(s) ((result >> s) & 1)
 #define showsOld(s) (!applied[s] && (s == HOME || !record[s]))
 #define hasShownNew (safeApplied[HOME] || safeApplied[1] || safeApplied[LAST])
 
 #define allOrNothing (!isSettled || isWhole(0) || isWhole(1))
 /* The client hears of success after the decision, and of a refusal only between attempts. */
-#define repliesAreTrue (!isSettled || ((phase != committed || isWhole(1)) && (phase != idle || isWhole(0))))
+#define repliesAreTrue (!isSettled || ((phase != committed || isWhole(1)) && (phase != idle || isWhole(0)) && \
+    (!hasResult || seenResult == resultOf(1))))
 #define noOpenRecord (!isSettled || (!record[HOME] && !record[1] && !record[LAST]))
 /* After one shard has shown its part, no shard shows an old value, and no reader sees both. */
 #define isolation (!isTorn && !(hasShownNew && (showsOld(HOME) || showsOld(1) || showsOld(LAST))))
@@ -131,6 +145,7 @@ inline dropHeld(s) {
 inline confirm(s) {
     failingDisks = failingDisks & ~(1 << s);
     safeRecord[s] = record[s]; safeApplied[s] = applied[s];
+    safeResult = (safeResult & ~(1 << s)) | (result & (1 << s));
     for (k : 0 .. KINDS - 1) { sent[k] = sent[k] | (held[k] & heldBy(s, k)) };
     dropHeld(s)
 }
@@ -155,16 +170,38 @@ inline answerQuestion(a, p) {
     fi
 }
 
+inline apply(p) {
+    record[p] = 0; applied[p]++; watched = watched & ~(1 << p)
+}
+
 inline commit(a, p) {
     if
-    :: record[p] == a -> record[p] = 0; applied[p]++; watched = watched & ~(1 << p)
+    :: record[p] == a -> apply(p)
     :: else
     fi;
     answer(p, COMMITTED, one(a, p))
 }
 
+/* Only the entry node asks for an early answer, and only it gets the result. */
+inline commitEarly(a, p) {
+    apply(p);
+    if
+    :: p == 1 && isRandom -> result = result | 2
+    :: skip
+    fi;
+    if
+    :: p == 1 && !hasResult -> hasResult = 1; seenResult = resultOf(1)
+    :: else
+    fi;
+    sent[ANSWERED_EARLY] = sent[ANSWERED_EARLY] | one(a, p)
+}
+
+#define mayAnswerEarly(p) (EARLY && phase == committed && (p != 1 || !isRandom || !uses(SAME_CHANGES)))
+#define isConfirmed(a, p) (has(COMMITTED, one(a, p)) || (!uses(LATE_FORGET) && has(ANSWERED_EARLY, one(a, p))))
+
 #define mayDecide(a) ((hasGeneration & one(a, 1) || !uses(GENERATION)) && (!(isRefused & one(a, 1)) || !uses(REFUSAL)))
-#define mayForget (record[HOME] && (has(COMMITTED, all(record[HOME])) || !uses(KEPT_DECISION)))
+#define mayForget (record[HOME] && \
+    ((isConfirmed(record[HOME], 1) && isConfirmed(record[HOME], LAST)) || !uses(KEPT_DECISION)))
 
 inline entryStep() {
     if
@@ -209,6 +246,10 @@ inline participantStep(a, p) {
         record[p] = a; answer(p, VOTE, one(a, p))
     :: has(COMMIT, one(a, p)) && applied[p] < 2 && diskAllows(p, SAVED_COMMIT) ->
         printf("%d gets commit for attempt %d\n", p, a); commit(a, p)
+    :: has(COMMIT, one(a, p)) && record[p] == a && mayAnswerEarly(p) && diskAllows(p, SAVED_COMMIT) ->
+        printf("%d gets commit for attempt %d, and answers early\n", p, a); commitEarly(a, p)
+    :: has(ANSWERED_EARLY, one(a, p)) && (record[p] != a || !uses(CONFIRMED_RELEASE)) && diskAllows(p, SAVED_COMMIT) ->
+        printf("%d gets confirm for attempt %d\n", p, a); answer(p, COMMITTED, one(a, p))
     :: has(ABORT, one(a, p)) && record[p] == a -> printf("%d aborts attempt %d\n", p, a); record[p] = 0
     :: record[p] == a && !uses(NO_TIMEOUT) -> printf("%d gives up attempt %d\n", p, a); record[p] = 0
     :: a <= attempt && (!has(PREPARE, one(a, p)) || record[p] == a) && uses(QUESTION) ->
@@ -227,7 +268,8 @@ inline shardStep(s) {
     :: isFailing(s) -> printf("%d writes to its disk again\n", s); confirm(s)
     :: faults < FAULTS ->
         printf("%d fails over or restarts, with its confirmed log\n", s);
-        record[s] = safeRecord[s]; applied[s] = safeApplied[s]; loseMemory(s)
+        record[s] = safeRecord[s]; applied[s] = safeApplied[s];
+        result = (result & ~(1 << s)) | (safeResult & (1 << s)); loseMemory(s)
     :: faults < FAULTS && !isSafe(s) ->
         printf("%d fails over or restarts, with its whole log\n", s); loseMemory(s); confirm(s)
     :: faults < FAULTS && ((!record[s] && isSafe(s)) || !uses(DRAINING)) ->
@@ -281,6 +323,10 @@ inline settle() {
     :: participantStep(a, LAST)
 
 active proctype Cluster() {
+    if
+    :: EARLY -> isRandom = 1
+    :: skip
+    fi;
 end:
     do
     :: atomic {
