@@ -62,7 +62,10 @@ private var steps: [Step] {
         .greet, .prepare(prepare(.durable)),
         .commit(Step.Commit(id: id, time: 5, writeSet: writeSet, isAsking: false, isForClient: true)),
         .decide(decide), .prepare(prepare(.optimistic)), .resolve(id, homeSlot: 5), .abort(id, isAnswered: true),
-        .forget(id, isAnswered: false),
+        .forget(id, isAnswered: false), .confirm([Step.EarlyCommit(id: id, participant: participant)]),
+        .commit(
+            Step.Commit(id: id, time: 5, writeSet: writeSet, isAsking: false, isForClient: true, mayAnswerEarly: true)
+        ),
     ] + tentativeSteps(subtransaction)
 }
 

@@ -81,6 +81,13 @@ class OpenTransaction:
         except Closed:
             return None
 
+    def is_waiting(self) -> bool:
+        """Whether EXEC or EVAL has no reply yet. It reads the replies before that one."""
+        for _ in self._commands[:-1]:
+            self._wire.read()
+        self._commands = self._commands[-1:]
+        return bool(self._wire.is_quiet())
+
     def stop_before_decision(self, before: Callable[[], object] = lambda: None) -> "OpenTransaction":
         """Afterwards the home is stopped, and the participants have intents."""
         for _ in range(HOLDING_TRIES):

@@ -60,6 +60,7 @@ package final class Gateway {
     private var alerted: [Forwarder] = []
     private var timers = Heap<Forwarder.Timer>()
     private var recovery: NodeJob<RecoveryJob>?
+    private var confirmation: NodeJob<ConfirmationJob>?
     private var sharedSubscriptions: NodeJob<SharedSubscriptions>?
     /// The streams that end at the next tick, and those that end at the one after it.
     private var closing: (next: [LinkStream], later: [LinkStream]) = ([], [])
@@ -310,8 +311,14 @@ package final class Gateway {
         while index < alerted.count {
             alerted[index].advance()
             index += 1
+            if index == alerted.count, coordination.earlyCommits.takeNews() { confirmEarlyCommits() }
         }
         alerted.removeAll(keepingCapacity: true)
+    }
+
+    private func confirmEarlyCommits() {
+        confirmation = confirmation ?? NodeJob(ConfirmationJob(), as: .ofNode, self)
+        confirmation?.forwarder.alert()
     }
 
     private func awaitsProbes() -> Bool {
@@ -357,6 +364,7 @@ package final class Gateway {
 
     package func closeLinks() {
         recovery?.forwarder.close()
+        confirmation?.forwarder.close()
         sharedSubscriptions?.forwarder.close()
         for forwarder in forwarders.values where forwarder.isOfNode { forwarder.close() }
         for link in links.outgoing { link.close(because: "this node stops") }

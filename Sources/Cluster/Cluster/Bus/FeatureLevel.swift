@@ -11,7 +11,8 @@ public struct FeatureLevel: RawRepresentable, Comparable, Sendable {
     public static let apus11 = FeatureLevel(rawValue: 1)
     public static let apus12 = FeatureLevel(rawValue: 2)
     public static let apus13 = FeatureLevel(rawValue: 3)
-    public static let current = apus13
+    public static let apus14 = FeatureLevel(rawValue: 4)
+    public static let current = apus14
 
     public static func < (one: Self, other: Self) -> Bool { one.rawValue < other.rawValue }
 
@@ -46,12 +47,15 @@ public enum ClusterFeature: Sendable {
     case standby
     /// The node has the commands of Redis 8.12 and Valkey 9.2, and can hold what they make.
     case commandsOf13
+    /// The node may answer `commit` before its write quorum, and confirms such commits later.
+    case earlyCommits
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
         case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks, .placement, .standby, .commandsOf13: .apus13
+        case .earlyCommits: .apus14
         }
     }
 }

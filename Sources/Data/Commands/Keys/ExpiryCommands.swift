@@ -54,7 +54,7 @@ extension KeyCommands {
             arity: .atLeast(3),
             keys: .one(at: 1, [.readWrite, .update]),
             flags: [.write, .fast],
-            traits: [.ignoresValues, .usesClock],
+            traits: [.ignoresValues, .usesClock, .isDeterministic],
             group: .generic,
             since: since,
             history: ["7.0.0": "Takes `NX`, `XX`, `GT` and `LT`."],

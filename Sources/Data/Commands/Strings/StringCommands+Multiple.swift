@@ -73,7 +73,7 @@ extension StringCommands {
         arity: .atLeast(4),
         keys: .counted(at: 1, step: 2, [.overwrite, .update]),
         flags: [.write, .denyoom, .movableKeys],
-        traits: [.hasConditionAfterKeys, .ignoresValues, .usesClock],
+        traits: [.hasConditionAfterKeys, .ignoresValues, .usesClock, .isDeterministic],
         routing: .split(.agreement),
         group: .string,
         since: "9.1.0",

@@ -61,6 +61,9 @@ public struct CommandTraits: OptionSet, Sendable {
     public static let takesSize = CommandTraits(rawValue: 1 << 28)
     /// It can set an expiry from the present time, or tell that time or the rest of a lifetime.
     public static let usesClock = CommandTraits(rawValue: 1 << 30)
+    /// Although it is recorded in another form, its changes follow from its arguments, its keys and the time alone.
+    /// A command that is recorded as it was sent needs no trait for that (`Effects.areRepeatable`).
+    public static let isDeterministic = CommandTraits(rawValue: 1 << 34)
     /// Its last two arguments are the version and the databases of a new `PlacementRule`.
     public static let changesPlacement = CommandTraits(rawValue: 1 << 31)
     /// It is the first command of a batch of a standby, and its last argument is the next `StandbyRecord`.

@@ -36,6 +36,8 @@ public final class Effects {
     private var effects: [Effect] = []
     /// The number of effects that remove an expired or evicted key or field.
     private var removalCount = 0
+    /// Whether a command has recorded results that another run might not have, as SPOP does.
+    private var hasChosenResults = false
     /// The effects of the last command that has ended.
     private var lastCommand = 0..<0
     /// The number of words written for the current command.
@@ -60,6 +62,10 @@ public final class Effects {
     public var areAtomic: Bool { effects.count > 1 && removalCount < effects.count }
 
     public var hasChange: Bool { effects.contains { $0.isChange } }
+
+    /// Whether the commands would make the same changes again, on the same data and at the same time. A key that has
+    /// expired counts against that, because it may still exist by the clock of another node.
+    public var areRepeatable: Bool { !hasChosenResults && removalCount == 0 }
 
     /// Whether all readers get the same commands.
     public var areForAll: Bool { effects.allSatisfy { $0.readers == .all } }
@@ -100,7 +106,7 @@ public final class Effects {
         lastCommand = 0..<0
         effects.removeAll(keepingCapacity: true)
         text.clear()
-        (isChanged, areRecorded, removalCount) = (false, false, 0)
+        (isChanged, areRecorded, hasChosenResults, removalCount) = (false, false, false, 0)
     }
 
     // MARK: Writing
@@ -181,7 +187,8 @@ public final class Effects {
     }
 
     /// Ends the running command. Records `arguments` as its effect if it has changed the data but recorded nothing.
-    func conclude(_ arguments: Arguments, in database: Int) {
+    func conclude(_ arguments: Arguments, in database: Int, isDeterministic: Bool) {
+        if areRecorded, !isDeterministic { hasChosenResults = true }
         if isChanged, !areRecorded {
             let start = text.mark
             text.array(arguments.count)
@@ -272,7 +279,9 @@ extension Call {
 
     /// Records the running command itself if it has changed data but propagated nothing. Its arguments must still be
     /// valid.
-    public func concludeEffects() { effects?.conclude(arguments, in: database) }
+    public func concludeEffects() {
+        effects?.conclude(arguments, in: database, isDeterministic: command.traits.contains(.isDeterministic))
+    }
 
     /// Records that a key has expired or was evicted.
     public func propagateRemoval(of key: Bytes, in database: Int) {

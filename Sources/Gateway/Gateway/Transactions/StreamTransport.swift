@@ -62,6 +62,8 @@ final class StreamTransport: TransactionTransport {
             assert(!stream.owesWork, "a node owes one answer at a time")
             stream.prepare()
             stream.owesWork = true
+        } else if !stream.hasProfile {
+            stream.prepare()
         }
         if case .decide = step { for source in scripts { stream.send(.script, source) } }
         if !newScripts.isEmpty, case .tentative = step, step.isAnswered, !nodesWithNewScripts.contains(node) {

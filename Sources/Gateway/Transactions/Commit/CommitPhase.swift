@@ -20,14 +20,20 @@ struct CommitPhase {
     private(set) var replies: [[UInt8]?]
     /// Why a participant had to be asked again.
     private(set) var problem: String?
-    /// The nodes that have confirmed.
+    /// The nodes that have committed.
     private(set) var nodes: [NodeID] = []
+    /// The participants whose commits are not safe yet.
+    private(set) var early: [(node: NodeID, participant: ParticipantID)] = []
     private var participants: [Progress]
     private let isForClient: Bool
+    private let takesEarlyAnswers: Bool
 
-    /// - Parameter nodes: those that have voted; nil if there is no client.
-    init(_ decision: CommitDecision, voters nodes: [NodeID]?) {
+    /// - Parameters:
+    ///   - nodes: those that have voted; nil if there is no client.
+    ///   - takesEarlyAnswers: whether the caller passes `early` on to `EarlyCommits`.
+    init(_ decision: CommitDecision, voters nodes: [NodeID]?, takesEarlyAnswers: Bool = false) {
         self.decision = decision
+        self.takesEarlyAnswers = takesEarlyAnswers
         isForClient = nodes != nil
         participants = decision.writeSets.map { Progress(writeSet: $0) }
         replies = decision.writeSets.map { _ in nil }
@@ -36,7 +42,7 @@ struct CommitPhase {
 
     var awaitsAnswer: Bool { participants.contains { $0.asked != nil } }
 
-    /// Returns whether all have confirmed.
+    /// Returns whether all have committed.
     mutating func advance(_ transport: some TransactionTransport) -> Bool {
         for index in participants.indices where participants[index].asked != nil { collect(index, transport) }
         for index in participants.indices where !participants[index].isDone && participants[index].asked == nil {
@@ -63,7 +69,8 @@ struct CommitPhase {
             time: decision.time,
             writeSet: progress.writeSet,
             isAsking: progress.hint?.isAsking == true,
-            isForClient: isForClient
+            isForClient: isForClient,
+            mayAnswerEarly: takesEarlyAnswers && transport.topology.map.supports(.earlyCommits)
         )
         transport.send(.commit(request), to: node)
         participants[index].asked = node
@@ -73,6 +80,9 @@ struct CommitPhase {
         guard let node = participants[index].asked, let result = transport.receive(from: node) else { return }
         participants[index].asked = nil
         switch result {
+        case .answer(.committedEarly, let bytes) where takesEarlyAnswers:
+            early.append((node, participants[index].writeSet.participant))
+            fallthrough
         case .answer(.done, let bytes):
             participants[index].isDone = true
             replies[index] = bytes

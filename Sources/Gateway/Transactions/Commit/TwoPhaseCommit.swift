@@ -1,6 +1,6 @@
 // Takes one attempt from its votes to its end, for every kind of transaction (docs/internals/transactions.md).
 //
-// No other code of an entry node sends the steps vote, decide, commit, abort and forget.
+// No other code of an entry node sends the steps vote, decide, commit and abort. `EarlyCommits` may take over `forget`.
 
 internal import ApusCluster
 
@@ -192,7 +192,12 @@ struct TwoPhaseCommit<Subject: Proposal> {
         case nil: break
         case .answer(.decided(let decision), let replies):
             holders = []
-            phase = .committing(CommitPhase(decision, voters: roles.participants), homeReplies: replies)
+            let committing = CommitPhase(
+                decision,
+                voters: roles.participants,
+                takesEarlyAnswers: term != nil && context.earlyCommits.hasRoom
+            )
+            phase = .committing(committing, homeReplies: replies)
             if !roles.isRepeatable { deadline = transport.now + context.patienceMilliseconds }
         case .answer(let answer, _): throw .answer(answer, from: home)
         case .lost(let reason):
@@ -213,6 +218,8 @@ struct TwoPhaseCommit<Subject: Proposal> {
         }
         if !isDone {
             committing.disconnect(transport)
+        } else if !committing.early.isEmpty {
+            context.earlyCommits.add(proposal.id, home: home, awaiting: committing.early, at: transport.now)
         } else if term != nil {
             assert(!committing.awaitsAnswer, "the home keeps its decision until all have committed")
             transport.send(.forget(proposal.id, isAnswered: false), to: home)

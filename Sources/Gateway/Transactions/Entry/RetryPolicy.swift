@@ -127,7 +127,8 @@ struct RetryPolicy {
         case .later(let reason, let isError):
             context.terms[node] = nil
             return pause(after: isError ? .refused(reason) : .timeout(reason: reason), at: now)
-        case .vote, .decided, .done, .ran, .prepared: return next(after: .unexpectedAnswer, under: map, at: now)
+        case .vote, .decided, .done, .committedEarly, .ran, .prepared:
+            return next(after: .unexpectedAnswer, under: map, at: now)
         }
         return nil
     }

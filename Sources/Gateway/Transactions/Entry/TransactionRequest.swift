@@ -74,6 +74,7 @@ public final class CoordinatorContext {
     public var retryCount = 0
     var terms: [NodeID: HomeTerm] = [:]
     var scripts = ScriptPool()
+    package let earlyCommits = EarlyCommits()
     private let origin: UInt64
     private var attemptCount: UInt64 = 0
 

@@ -10,6 +10,8 @@ public enum Step: Sendable {
     case prepare(Prepare)
     case decide(Decide)
     case commit(Commit)
+    /// Asks whether commits that were answered early are safe. It needs `ClusterFeature.earlyCommits`.
+    case confirm([EarlyCommit])
     /// Asks whether an attempt was decided. If not, it never will be.
     case resolve(TransactionID, homeSlot: Int)
     // A node may skip the next two, because `Recovery` repeats them.
@@ -76,6 +78,13 @@ public enum Step: Sendable {
         public let isAsking: Bool
         /// Whether a client waits for the replies. If not, the participant keeps them for a while.
         public let isForClient: Bool
+        /// Whether the answer may be `committedEarly`. It needs `ClusterFeature.earlyCommits`.
+        var mayAnswerEarly = false
+    }
+
+    public struct EarlyCommit: Sendable {
+        let id: TransactionID
+        let participant: ParticipantID
     }
 
     private static let name: StaticString = "\0step"
@@ -134,6 +143,7 @@ extension Step: WireValue {
         case 6: self = try .forget(reader.value(), isAnswered: reader.flag())
         case 7: self = .tentative(try reader.value())
         case 8: self = .run(try reader.value())
+        case 9: self = .confirm(try reader.list())
         default: throw MalformedMessage()
         }
     }
@@ -155,6 +165,9 @@ extension Step: WireValue {
             writer.flag(isAnswered)
         case .tentative(let step): writer.variant(7, step)
         case .run(let step): writer.variant(8, step)
+        case .confirm(let commits):
+            writer.number(9)
+            writer.list(commits)
         }
     }
 }
@@ -218,6 +231,7 @@ extension Step.Commit: WireValue {
         writeSet = try reader.value()
         isAsking = try reader.flag()
         isForClient = try reader.flag()
+        if !reader.isAtEnd { mayAnswerEarly = try reader.flag() }
     }
 
     func write(to writer: inout WireWriter) {
@@ -226,6 +240,19 @@ extension Step.Commit: WireValue {
         writer.value(writeSet)
         writer.flag(isAsking)
         writer.flag(isForClient)
+        if mayAnswerEarly { writer.flag(true) }
+    }
+}
+
+extension Step.EarlyCommit: WireValue {
+    init(from reader: inout WireReader) throws(MalformedMessage) {
+        id = try reader.value()
+        participant = try reader.value()
+    }
+
+    func write(to writer: inout WireWriter) {
+        writer.value(id)
+        writer.value(participant)
     }
 }
 

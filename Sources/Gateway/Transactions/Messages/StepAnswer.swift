@@ -11,6 +11,8 @@ public enum StepAnswer: Sendable {
     case decided(CommitDecision)
     /// The commands of `commit` have run, or `abort` or `forget` was taken.
     case done
+    /// The commands of `commit` have run, but a failover may take them back and run them again.
+    case committedEarly
     /// The node has no such intent or decision.
     case unknown
     /// Another transaction has locked a key, or an observed key has changed.
@@ -73,6 +75,7 @@ extension StepAnswer: WireValue {
         case 11: self = .ran(try reader.value())
         case 12: self = .outOfMemory
         case 13: self = .prepared(upTo: try reader.optional())
+        case 14: self = .committedEarly
         default: throw MalformedMessage()
         }
     }
@@ -99,6 +102,7 @@ extension StepAnswer: WireValue {
             writer.text(error)
         case .ran(let result): writer.variant(11, result)
         case .outOfMemory: writer.number(12)
+        case .committedEarly: writer.number(14)
         case .prepared(let cut):
             writer.number(13)
             writer.optional(cut)

@@ -28,6 +28,11 @@ struct Completion {
 
     var ownStatements: [Statement] { statements + effects }
 
+    /// Whether `run` takes its time from the intent and the decision alone, as a later run would.
+    func ignoresOwnClock(decidedAt time: Int64, _ shard: ShardAccess) -> Bool {
+        intent.effects != nil || max(time, intent.time) <= shard.unixTime
+    }
+
     /// Writes the replies, unless the intent is that of a script.
     func run(decidedAt time: Int64, _ session: Session, _ shard: ShardAccess) {
         if let recorded = intent.effects { return shard.commit(recorded, as: effects, at: intent.time) }

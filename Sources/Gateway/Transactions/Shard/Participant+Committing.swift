@@ -46,7 +46,27 @@ extension Participant {
             table.keep(replies: shard.reply.bytes(since: start).array, of: request.id, participant, at: shard.now)
             shard.reply.rewind(to: start)
         }
-        return .done
+        // A successor that lacks this commit has the intent, and must make the changes that the client is told of.
+        let isEarly =
+            request.mayAnswerEarly && request.isForClient && shard.hasWriteQuorum && shard.isCommitRepeatable
+            && !prepared.intent.coversShard
+            && completion.ignoresOwnClock(decidedAt: request.time, shard) && map.servesHere(participant.slot)
+        assert(!isEarly || prepared.heldUnder == nil, "only a logged intent can run again")
+        return isEarly ? .committedEarly : .done
+    }
+
+    /// Answers `done` if a `commit` of each transaction would. The answer waits for the write quorum.
+    func confirm(_ commits: [Step.EarlyCommit]) throws(StepError) -> StepAnswer {
+        // As in `commit`, an intent must not be gone before its changes are in the log.
+        var partitions = PartitionSet.none
+        for commit in commits { partitions.insert(shard.partitions.partition(ofSlot: commit.participant.slot)) }
+        try lock(partitions)
+        let map = try requirePrimary()
+        try requireDisk()
+        let areDone = commits.allSatisfy {
+            map.servesHere($0.participant.slot) && table.prepared($0.id)?.intent.participant != $0.participant
+        }
+        return areDone ? .done : .unknown
     }
 
     func abort(_ id: TransactionID) throws(StepError) -> StepAnswer {

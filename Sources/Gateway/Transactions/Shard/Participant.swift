@@ -76,6 +76,7 @@ package final class Participant {
         case .prepare(let request): try prepare(request)
         case .decide(let request): try decide(request)
         case .commit(let request): try commit(request)
+        case .confirm(let commits): try confirm(commits)
         case .resolve(let id, let homeSlot): try resolve(id, homeSlot: homeSlot)
         case .abort(let id, _): try abort(id)
         case .forget(let id, _): try forget(id)
@@ -218,6 +219,8 @@ extension StepAnswer {
         switch self {
         // The vote that follows a call waits in its place.
         case .term, .conflict, .later, .refused, .ran, .outOfMemory: false
+        // The answer to `confirm` waits in its place.
+        case .committedEarly: false
         default: true
         }
     }

@@ -50,6 +50,11 @@ extension ShardAccess {
         executor.frame.commitMessages = []
     }
 
+    /// Whether the commit so far has no message or event, and would make the same changes if it had to run again.
+    package var isCommitRepeatable: Bool {
+        executor.frame.commitMessages?.isEmpty == true && executor.call.effects?.areRepeatable == true
+    }
+
     /// Makes the reply wait for the write quorum.
     package func noteUseOfData() { executor.frame.dataUse = .certain }
 
