@@ -16,9 +16,11 @@ from nodes import APUS, require
 BENCH = pathlib.Path(__file__).resolve().parents[1] / "bench"
 sys.path.insert(0, str(BENCH))
 
+import cluster_instructions
 import instructions
 
 THRESHOLDS = json.loads((BENCH / "thresholds.json").read_text())
+CLUSTER_THRESHOLDS = {name: THRESHOLDS.pop(name) for name in cluster_instructions.LOADS}
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 
@@ -49,6 +51,12 @@ def test_a_command_over_existing_keys_allocates_nothing(measured, command):
 def test_a_command_needs_no_more_reference_counting_than_before(measured, command):
     # Each wakeup of the event loop needs some retains and releases, which are divided among its 32 commands.
     assert measured[command].references <= THRESHOLDS[command]["references"]
+
+
+def test_a_request_through_the_gateway_needs_no_more_instructions_than_before():
+    measured = {name: round(sum(costs.values())) for name, costs in cluster_instructions.measure().items()}
+
+    assert all(0 < measured[name] <= limit["instructions"] for name, limit in CLUSTER_THRESHOLDS.items()), measured
 
 
 def test_a_write_stays_cheap_while_keys_are_observed():
