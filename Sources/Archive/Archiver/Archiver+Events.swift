@@ -49,28 +49,41 @@ extension Archiver {
     /// The pause between two rounds of the spool's thread, while the archive has work and while it has none.
     private static let roundMilliseconds: (working: Int64, resting: Int64) = (50, 1000)
 
+    /// After a change, a primary goes on comparing its clocks so long, so that a step of the wall clock is placed exactly.
+    private static let watchingMilliseconds: Int64 = 1000
+
     /// The loop of the spool's thread.
     private func runSpool(_ spool: Spool, _ site: SpoolSite) {
-        var growth = (offset: log.endOffset, time: Clock.steadyMilliseconds())
+        var (offsets, restTime) = ((end: log.endOffset, change: log.lastChangeOffset), Int64.min)
         while !storage.lifecycle.hasEnded {
             // This comes first, so that a change during the round rings the alarm.
-            let isQuiet = Clock.steadyMilliseconds() - growth.time >= Self.roundMilliseconds.working
+            let isQuiet = Clock.steadyMilliseconds() >= restTime
             isSpoolResting.store(isQuiet, ordering: .sequentiallyConsistent)
             spoolLog()
             if spool.hasUnpublished { syncThread.wake() }
             let spooled = spool.takeNew()
-            send(.tick(facts(hasConsent: site.hasConsent), spooled: spooled))
+            let facts = facts(hasConsent: site.hasConsent)
+            send(.tick(facts, spooled: spooled))
 
-            let (offset, now) = (log.endOffset, now)
-            let rests = isQuiet && offset == growth.offset && rules.withLock { $0.isAtRest(at: now) }
+            let (former, now) = (exchange(&offsets, with: (log.endOffset, log.lastChangeOffset)), now)
+            if offsets != former {
+                let isWatched = offsets.change != former.change && !facts.isReplica
+                restTime = max(
+                    restTime,
+                    now.steady + (isWatched ? Self.watchingMilliseconds : Self.roundMilliseconds.working)
+                )
+            }
+            let rests = isQuiet && offsets == former && rules.withLock { $0.isAtRest(at: now) }
             if !rests { isSpoolResting.store(false, ordering: .sequentiallyConsistent) }
-            if offset != growth.offset { growth = (offset, now.steady) }
-            let sealTime = rests && marker != nil ? spooler.withLock { $0?.sealTime } : nil
-            let pause = rests ? Self.roundMilliseconds.resting : Self.roundMilliseconds.working
             spoolAlarm.wait(
-                milliseconds: Int32(clamping: max(1, min(pause, sealTime.map { $0 - now.steady } ?? pause)))
+                milliseconds: Int32(clamping: rests ? restingTime(at: now.steady) : Self.roundMilliseconds.working)
             )
         }
+    }
+
+    private func restingTime(at now: Int64) -> Int64 {
+        let sealTime = marker == nil ? nil : spooler.withLock { $0?.sealTime }
+        return max(1, min(Self.roundMilliseconds.resting, sealTime.map { $0 - now } ?? .max))
     }
 
     private func facts(hasConsent: Bool) -> NodeFacts {
