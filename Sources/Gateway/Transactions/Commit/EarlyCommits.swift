@@ -14,6 +14,8 @@ package final class EarlyCommits {
         var unasked: [Step.EarlyCommit] = []
         /// Those of the step that has no answer yet.
         var asked: [Step.EarlyCommit] = []
+
+        var mayAsk: Bool { asked.isEmpty && !unasked.isEmpty }
     }
 
     /// A round confirms the commits of so long a time.
@@ -55,7 +57,7 @@ package final class EarlyCommits {
     package func advance(_ transport: some TransactionTransport) {
         for index in lanes.indices where !lanes[index].asked.isEmpty { collect(index, transport) }
         if let time = roundTime, transport.now >= time {
-            for index in lanes.indices where lanes[index].asked.isEmpty { ask(index, transport) }
+            for index in lanes.indices where lanes[index].mayAsk { ask(index, transport) }
             roundTime = lanes.contains { !$0.unasked.isEmpty } ? transport.now + Self.roundMilliseconds : nil
         }
         lanes.removeAll { $0.unasked.isEmpty && $0.asked.isEmpty }
@@ -65,6 +67,7 @@ package final class EarlyCommits {
 
     private func ask(_ index: Int, _ transport: some TransactionTransport) {
         let (node, commits) = (lanes[index].node, exchange(&lanes[index].unasked, with: []))
+        assert(!commits.isEmpty, "`asked` must show that an answer is due, or the next question would take it")
         // A member may have gone back to an older version.
         guard transport.topology.map.supports(.earlyCommits), transport.obstacle(to: node) == nil else {
             return leaveToRecovery(commits)
