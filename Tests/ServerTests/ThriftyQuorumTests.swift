@@ -82,6 +82,15 @@ private struct Primary {
         #expect(primary.thrift.chosen == chosen)
     }
 
+    @Test func `does not wait for a replica that each batch of a nearer one overtakes`() {
+        var primary = Primary(separations: [3, 0])
+
+        primary.exchange(100..<200, at: 0, delays: [30_000, 200])
+        primary.exchange(200..<300, at: 100_000, delays: [30_000, 200])
+
+        #expect(primary.thrift.chosen == [2])
+    }
+
     @Test func `gives a distant replica the time of its round trip`() {
         var primary = Primary(separations: [3, 0])
         primary.exchange(100..<200, at: 1000, delays: [2000, 200])

@@ -30,9 +30,12 @@ struct ThriftyQuorum {
         var probation: (offset: Int64, end: Int64)?
 
         /// The smallest is the best. A replica must be faster by a quarter to replace a chosen one.
+        ///
+        /// Separation is worth no round trip that is longer than a batch: a nearer replica would confirm first anyway.
         var rank: (Int, Int, Int64, Int64) {
             let time = (roundTrip ?? batchMicroseconds) * (isChosen ? 3 : 4)
-            return (probation == nil ? 0 : 1, -(separation ?? 0), time, id)
+            let worth = roundTrip ?? 0 > batchMicroseconds ? -1 : separation ?? 0
+            return (probation == nil ? 0 : 1, -worth, time, id)
         }
     }
 
