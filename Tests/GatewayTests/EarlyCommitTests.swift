@@ -54,7 +54,8 @@ private final class Recorder: ChangeRecorder {
     @Test(arguments: [
         ("INCR #", true), ("SET # 1 EX 100", true), ("EXPIRE # 100", true), ("HSET {#}hash f v", true),
         ("SRANDMEMBER {#}set", true), ("SPOP {#}set", false), ("XADD {#}stream * f v", false),
-        ("SPUBLISH # hello", false),
+        ("SPUBLISH # hello", false), ("SETRANGE # 1000 x", true), ("SETRANGE # 2000000 x", false),
+        ("SETBIT # 16000000 1", false), ("PEXPIREAT {#}set 1", false),
     ])
     func `needs commands that would make the same changes again`(command: String, isEarly: Bool) throws {
         for line in both(["SADD {#}set 1 2 3"]) { cluster.say(line) }
@@ -80,6 +81,12 @@ private final class Recorder: ChangeRecorder {
 
     @Test func `is not used if the clock of the participant is behind the decision`() throws {
         let isEarly = try isAnswered(multi("INCR #")) { cluster[$0].node.advance(milliseconds: -50) }
+
+        #expect(!isEarly)
+    }
+
+    @Test func `is not used if the quorum has changed since the vote`() throws {
+        let isEarly = try isAnswered(multi("INCR #")) { cluster[$0].node.configure { $0.replicaWriteQuorum = 2 } }
 
         #expect(!isEarly)
     }

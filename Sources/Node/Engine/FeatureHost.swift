@@ -56,7 +56,10 @@ extension Executor {
 
     public var queryMemory: QueryMemory? { core.memory.queries }
 
-    public var typeDefaults: TypeDefaults { settings.typeDefaults }
+    public var typeDefaults: TypeDefaults {
+        call.effects?.noteLocalResult()
+        return settings.typeDefaults
+    }
 
     /// Whether a client's command may allocate a block. Evictions make room for it afterwards, if the policy allows them.
     public func hasRoom(for byteCount: Int) -> Bool {

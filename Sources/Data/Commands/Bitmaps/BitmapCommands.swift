@@ -224,7 +224,7 @@ extension Call {
             throw .bitOffsetNotAnInteger
         }
         let (bit, isTooLarge) = Int(number).multipliedReportingOverflow(by: countsFields ? width ?? 1 : 1)
-        guard !isTooLarge, bit >= 0, bit >> 3 < longestString else { throw .bitOffsetNotAnInteger }
+        guard !isTooLarge, bit >= 0, allowsString(byteCount: (bit >> 3) + 1) else { throw .bitOffsetNotAnInteger }
         return bit
     }
 }

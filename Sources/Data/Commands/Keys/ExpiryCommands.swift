@@ -233,6 +233,7 @@ extension Call {
         // On a replica and during the replay of the append-only file, an expired key stays until a DEL arrives.
         if time <= keyspace.now, keyspace.lazyExpiry == .remove {
             keyspace.remove(key, in: database)
+            effects?.noteLocalResult()
             propagate("DEL", key)
             didChange(key, .deleted)
         } else {

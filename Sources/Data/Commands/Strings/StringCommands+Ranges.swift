@@ -125,6 +125,6 @@ extension Call {
     /// Throws an error if a string of `count + more` bytes would exceed `proto-max-bulk-len`.
     func checkStringLength(_ count: Int, plus more: Int) throws(CommandError) {
         let (sum, isTooLarge) = count.addingReportingOverflow(more)
-        guard !isTooLarge, sum <= longestString else { throw .stringTooLong }
+        guard !isTooLarge, allowsString(byteCount: sum) else { throw .stringTooLong }
     }
 }

@@ -209,8 +209,15 @@ public final class Call {
 
     /// Whether the node runs in cluster mode.
     public var isClusterEnabled: Bool { host.isClusterEnabled }
-    /// The maximum length of a string in bytes.
-    public var longestString: Int { host.longestString }
+    /// The maximum length of a string in bytes. Another node may have another one.
+    public var longestString: Int {
+        effects?.noteLocalResult()
+        return host.longestString
+    }
+
+    /// Whether a string may have so many bytes. No node has a limit below a megabyte.
+    func allowsString(byteCount: Int) -> Bool { byteCount <= 1 << 20 || byteCount <= longestString }
+
     /// Whether `compatible-version` is 7.0, which selects some replies of Redis 7.0 that later versions have changed.
     public var followsRedis70: Bool { host.followsRedis70 }
     /// Whether `compatible-version` is 8.8, which selects the behaviour of Redis where it differs from Valkey. It is

@@ -36,7 +36,7 @@ public final class Effects {
     private var effects: [Effect] = []
     /// The number of effects that remove an expired or evicted key or field.
     private var removalCount = 0
-    /// Whether a command has recorded results that another run might not have, as SPOP does.
+    /// Whether a command has results that another run might not have, as SPOP does.
     private var hasChosenResults = false
     /// The effects of the last command that has ended.
     private var lastCommand = 0..<0
@@ -66,6 +66,9 @@ public final class Effects {
     /// Whether the commands would make the same changes again, on the same data and at the same time. A key that has
     /// expired counts against that, because it may still exist by the clock of another node.
     public var areRepeatable: Bool { !hasChosenResults && removalCount == 0 }
+
+    /// The result of the running command depends on a setting or on the clock of this node.
+    public func noteLocalResult() { hasChosenResults = true }
 
     /// Whether all readers get the same commands.
     public var areForAll: Bool { effects.allSatisfy { $0.readers == .all } }

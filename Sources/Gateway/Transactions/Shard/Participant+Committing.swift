@@ -48,7 +48,7 @@ extension Participant {
         }
         // A successor that lacks this commit has the intent, and must make the changes that the client is told of.
         let isEarly =
-            request.mayAnswerEarly && request.isForClient && shard.hasWriteQuorum && shard.isCommitRepeatable
+            request.mayAnswerEarly && request.isForClient && quorumHasIntent(request.id) && shard.isCommitRepeatable
             && !prepared.intent.coversShard
             && completion.ignoresOwnClock(decidedAt: request.time, shard) && map.servesHere(participant.slot)
         assert(!isEarly || prepared.heldUnder == nil, "only a logged intent can run again")

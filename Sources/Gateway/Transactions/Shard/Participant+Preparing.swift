@@ -50,7 +50,7 @@ extension Participant {
         )
         try require(table.prepare(prepared, for: session.sessionAddress, waits: request.waits), waits: request.waits)
         attempt = request.id
-        if isLogged { log(.intent(intent)) }
+        if isLogged { log(intent: intent) }
         shard.confirmConditions()
     }
 

@@ -46,7 +46,7 @@ extension Participant {
         try require(table.prepare(prepared, for: session.sessionAddress, waits: false), waits: false)
         attempt = request.id
         // The home logs a record without effect, so that its vote proves that its replicas and its disk answer.
-        log(request.isHome ? .release(request.id) : .intent(intent))
+        if request.isHome { log(.release(request.id)) } else { log(intent: intent) }
         shard.confirmConditions()
         return .prepared(upTo: cut)
     }

@@ -20,7 +20,7 @@ extension Participant {
         }
         let intent = Intent(of: open, as: participant, homeSlot: homeSlot ?? 0, time: step.time / 1000)
         table.convert(to: intent, isLogged: homeSlot != nil)
-        if homeSlot != nil { log(.intent(intent)) }
+        if homeSlot != nil { log(intent: intent) }
         return .done
     }
 

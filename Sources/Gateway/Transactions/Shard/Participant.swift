@@ -14,6 +14,8 @@ package final class Participant {
     let table: TransactionTable
     /// The last attempt for which the session has locked keys.
     var attempt: TransactionID?
+    /// The last intent that the session has logged. Its vote has waited for the write quorum of these settings.
+    private var loggedIntent: (id: TransactionID, settingsChangeCount: Int)?
     var readSet: ReadSet?
     var openAttempt: OpenAttempt?
     /// When the present step first had to wait, in steady milliseconds.
@@ -113,6 +115,16 @@ package final class Participant {
     }
 
     func log(_ record: @autoclosure () -> Record) { shard.log(record().encoded) }
+
+    func log(intent: Intent) {
+        log(.intent(intent))
+        loggedIntent = (intent.id, shard.settingsChangeCount)
+    }
+
+    /// Whether the present write quorum has the intent. One that was switched on or raised after the vote may lack it.
+    func quorumHasIntent(_ id: TransactionID) -> Bool {
+        shard.hasWriteQuorum && loggedIntent?.id == id && loggedIntent?.settingsChangeCount == shard.settingsChangeCount
+    }
 
     // MARK: A subtransaction
 

@@ -23,6 +23,7 @@ extension Executor: CallHost {
     /// Redis 8 moves slots with RESTORE and the checksum 0. Its replicas and files get the same payloads.
     /// Tools also pass on those of HIMPORT, as clients.
     public var payloadRules: RDBReadingRules {
+        call.effects?.noteLocalResult()
         guard call.arguments.count > 3 else { return readingRules }
         var rules = readingRules
         let payload = call.arguments[3]

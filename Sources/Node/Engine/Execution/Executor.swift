@@ -111,8 +111,10 @@ public final class Executor {
     public let reply = ReplyBuffer()
     public let call: Call
 
+    private(set) var settingsChangeCount = 0
     public var settings: ExecutionSettings {
         didSet {
+            settingsChangeCount += 1
             meter.adopt(settings)
             reply.limit = settings.outputByteLimit
             reply.writesAllDigits = settings.followsRedis70

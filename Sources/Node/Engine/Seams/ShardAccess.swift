@@ -27,6 +27,8 @@ package struct ShardAccess {
     package var payloadVersion: RDBVersion { executor.payloadVersion }
     package var hasOlderMember: Bool { executor.hasOlderMember }
     package var readingRules: RDBReadingRules { executor.readingRules }
+    /// Grows with each change of the configuration.
+    package var settingsChangeCount: Int { executor.settingsChangeCount }
     package var hasWriteQuorum: Bool { executor.settings.notesUseOfData }
     package var isOutOfMemory: Bool { executor.isOutOfMemory }
     /// Whether the disk has failed, so that a reply would not wait until the changes before it are safe.
