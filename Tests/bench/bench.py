@@ -33,7 +33,7 @@ from manual import manual
 from messages import Messages
 from moving import moving
 from nodes import commands_of
-from production import production, single_shard
+from production_parts import production, single_shard
 from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
@@ -99,13 +99,21 @@ PARTS = {
 
 def main():
     parser = argparse.ArgumentParser(prog="./bench", description=__doc__.splitlines()[0])
-    parser.add_argument("parts", nargs="*", choices=[*PARTS, []], metavar="PART", help=f"of {', '.join(PARTS)}; all of them if none")
+    parser.add_argument(
+        "parts", nargs="*", choices=[*PARTS, []], metavar="PART", help=f"of {', '.join(PARTS)}; all of them if none"
+    )
     parser.add_argument("--quick", action="store_true", help="fewer loads and rounds: minutes, not an hour")
-    parser.add_argument("--charts", type=pathlib.Path, metavar="FOLDER", help="draws the charts of throughput, types and long")
-    parser.add_argument("--manual", action="store_true", help="runs a set of 20 minutes, and writes the manual's tables and charts")
+    parser.add_argument(
+        "--charts", type=pathlib.Path, metavar="FOLDER", help="draws the charts of throughput, types and long"
+    )
+    parser.add_argument(
+        "--manual",
+        action="store_true",
+        help="runs a set of 20 minutes, or only its part production, and writes the manual's tables and charts",
+    )
     arguments = parser.parse_args()
-    if arguments.manual and (arguments.parts or arguments.quick or arguments.charts):
-        parser.error("--manual takes no other arguments")
+    if arguments.manual and (arguments.parts not in ([], ["production"]) or arguments.quick or arguments.charts):
+        parser.error("--manual takes no other argument than production")
     servers = [server for server in SERVERS if commands_of(server.kind)]
     if arguments.quick or arguments.manual:
         servers = [server for server in servers if server.workers != 2]
@@ -114,7 +122,7 @@ def main():
 
     with tempfile.TemporaryDirectory(prefix="apus-bench-") as folder:
         if arguments.manual:
-            return manual(pathlib.Path(folder), servers)
+            return manual(pathlib.Path(folder), servers, is_only_production=bool(arguments.parts))
         # The part "production" includes "single-shard".
         for part in arguments.parts or [name for name in PARTS if name != "single-shard"]:
             PARTS[part](pathlib.Path(folder), servers, arguments.quick)

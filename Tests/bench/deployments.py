@@ -1,4 +1,4 @@
-"""The two deployments of `./bench production`: the cluster of docs/production.md, and one Redis with two replicas.
+"""The main deployments of `./bench production`: the cluster of docs/production.md, and one Redis with two replicas.
 
 Both get their users and their rules for memory and the append-only file from the file that `apus init` writes. With
 `is_relayed`, all traffic between their servers passes relays, which can delay it. Clients always connect directly.
@@ -34,9 +34,12 @@ class Login:
     """A port with a user."""
 
     port: int
+    #: Empty for a proxy that has no users.
     user: str
     password: str
     database: int = 0
+    #: The only slots for which a client may use this port; None for all.
+    slots: range | None = None
 
     @property
     def url(self) -> str:
@@ -44,7 +47,7 @@ class Login:
 
     def connect(self) -> Wire:
         wire = Wire(("127.0.0.1", self.port), TIMEOUT_SECONDS)
-        assert wire.call("AUTH", self.user, self.password) == "OK"
+        assert not self.user or wire.call("AUTH", self.user, self.password) == "OK"
         assert not self.database or wire.call("SELECT", self.database) == "OK"
         return wire
 
@@ -62,9 +65,11 @@ class InitFolder:
     def login(self, port: int, user: str) -> Login:
         return Login(port, user, (self.path / f"{user}-password").read_text().strip())
 
-    def write_redis_configuration(self) -> Path:
+    def write_redis_configuration(self, has_open_user: bool = False) -> Path:
         lines = self.configuration.read_text().splitlines(keepends=True)
         lines = [line for line in lines if not line.startswith("user metrics ")]  # Redis lacks its command.
+        if has_open_user:
+            lines = [line for line in lines if not line.startswith("user default ")]
         path = self.path / "redis.conf"
         path.write_text("".join(line for line in lines if line.partition(" ")[0] in SHARED_DIRECTIVES))
         return path
@@ -96,6 +101,10 @@ class Member:
     def cpu_seconds(self) -> float:
         return float(self._node.cpu_seconds())
 
+    def signal(self, number: int) -> None:
+        assert self._node.process
+        self._node.process.send_signal(number)
+
     def call(self, *arguments: object) -> Any:
         return self._wire.call(*arguments)
 
@@ -116,12 +125,21 @@ class Deployment:
     shards: Sequence[Sequence[Member]]
     relays: Relays
     has_archive: bool
+    #: The ports of all nodes that take clients.
+    entries: Sequence[Login] = ()
+    #: Whether the clients take turns among `entries`, instead of entering at `app`.
+    spreads_clients: bool = False
+    proxy_process: int | None = None
 
     def in_database(self, database: int) -> Self:
         return replace(self, app=replace(self.app, database=database))
 
+    def entry_of(self, client: int) -> Login:
+        return self.entries[client % len(self.entries)] if self.spreads_clients else self.app
+
     def cpu_seconds(self) -> float:
-        return sum(member.cpu_seconds() for shard in self.shards for member in shard)
+        proxy = time.clock_gettime(~self.proxy_process << 3 | 2) if self.proxy_process else 0
+        return proxy + sum(member.cpu_seconds() for shard in self.shards for member in shard)
 
     def flush(self) -> None:
         with self.admin.connect() as wire:
@@ -200,16 +218,19 @@ def apus_cluster(
             followed = {int(replica.section("replication")["master_port"]) for replica in replicas}
             assert followed <= {announced[primary.port]}, "a replica does not use the announced port"
         entry = gateways[shards[0][-1].port]
-        yield Deployment(files.login(entry, "app"), files.login(entry, "admin"), shards, relays, has_archive=True)
+        entries = [files.login(port, "app") for port in gateways.values()]
+        yield Deployment(files.login(entry, "app"), files.login(entry, "admin"), shards, relays, True, entries)
 
 
 @contextlib.contextmanager
-def replicated_redis(folder: Path, is_relayed: bool = False, copy_count: int = COPY_COUNT) -> Iterator[Deployment]:
+def replicated_redis(
+    folder: Path, is_relayed: bool = False, copy_count: int = COPY_COUNT, has_open_user: bool = False
+) -> Iterator[Deployment]:
     """Programs enter at the primary."""
     port = free_port()
     announced = free_port() if is_relayed else port
     files = InitFolder(folder, [port])
-    configuration = files.write_redis_configuration()
+    configuration = files.write_redis_configuration(has_open_user)
 
     with Relays({announced: port} if is_relayed else {}) as relays, contextlib.ExitStack() as ending:
         # By default, the first synchronization would begin after five seconds.

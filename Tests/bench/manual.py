@@ -1,6 +1,7 @@
 """The measurements of `./bench --manual`. They take 20 minutes, and give all figures of docs/performance.md.
 
-The pages are written only after the last measurement, so they never mix two runs.
+The recommended set-up and the other measurements are two runs, each with its own facts. The tables of a run are written
+only after its last measurement.
 """
 
 import os
@@ -8,11 +9,11 @@ import re
 import subprocess
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import charts
+import production_parts
 import values
 from archiving import report_archive_costs
 from cold_values import cold_values, report_compression
@@ -24,10 +25,9 @@ from durability import Durability
 from encryption import Encryption
 from gateway import gateway
 from long_scripts import long_scripts
-from manual_tables import COLLECTION_LOADS, COLLECTION_SIZES, PAGES, RUN, SCRIPTS
+from manual_tables import COLLECTION_LOADS, COLLECTION_SIZES, PAGES, PRODUCTION_RUN, PRODUCTION_TABLES, RUN, SCRIPTS
 from nodes import ROOT, commands_of
 from pages import with_tables
-from production import Effort, report_single_shard, report_spread_keys
 from replication import Replication
 from scripts import Scripts
 from search import search
@@ -36,17 +36,13 @@ from space import Space
 from standby import report_standby
 from vectors import Sample, mnist, report_vector_sets
 
-EFFORT = Effort(round_count=3, scale=0.5, round_trip_seconds=0.02, timing_seconds=0.5)
-
 
 def measurements(folder: Path, servers: list[Any]) -> dict[str, Callable[[], object]]:
-    """The recommended set-up comes first. Most of the others are quick runs of a part of `./bench`."""
+    """Most of them are quick runs of a part of `./bench`."""
     quick = (folder, servers, True)
     loads = [each for each in values.LOADS if each.title in COLLECTION_LOADS.values()]
     sizes = [each for each in values.SIZES if each.title in COLLECTION_SIZES.values()]
     return {
-        "production": lambda: report_spread_keys(folder, EFFORT),
-        "single-shard": lambda: report_single_shard(folder, replace(EFFORT, round_count=1)),
         "archive": lambda: report_archive_costs(folder, rounds=3),
         "standby": lambda: report_standby(folder, round_count=1, seconds=15, switch_count=2),
         "gateway": lambda: gateway(*quick, is_brief=True),
@@ -89,17 +85,28 @@ def facts_of_run(servers: list[Any], seconds: float) -> Iterator[list[str]]:
     yield ["duration", f"{seconds / 60:.0f} minutes"]
 
 
-def write_pages() -> None:
-    texts = {name: with_tables((ROOT / name).read_text(), tables, Report.printed) for name, tables in PAGES.items()}
+def write_pages(of_production: bool) -> None:
+    texts = {}
+    for page, tables in PAGES.items():
+        chosen = {name: table for name, table in tables.items() if (name in PRODUCTION_TABLES) == of_production}
+        texts[page] = with_tables((ROOT / page).read_text(), chosen, Report.printed)
     for name, text in texts.items():
         (ROOT / name).write_text(text)
 
 
-def manual(folder: Path, servers: list[Any]) -> None:
+def run(title: str, parts: dict[str, Callable[[], object]], servers: list[Any]) -> None:
     start = time.monotonic()
-    for name, measure in measurements(folder, servers).items():
+    for name, measure in parts.items():
         print(f"\n## {name}, from second {time.monotonic() - start:.0f}", flush=True)
         measure()
-    Report().table(RUN, ["", "fact"], facts_of_run(servers, time.monotonic() - start))
-    write_pages()
+    Report().table(title, ["", "fact"], facts_of_run(servers, time.monotonic() - start))
+
+
+def manual(folder: Path, servers: list[Any], is_only_production: bool) -> None:
+    run(PRODUCTION_RUN, production_parts.for_manual(folder), [each for each in servers if each.kind != "valkey"])
+    write_pages(of_production=True)
+    if is_only_production:
+        return
+    run(RUN, measurements(folder, servers), servers)
+    write_pages(of_production=False)
     charts.draw(Report.tables, ROOT / "docs/charts")

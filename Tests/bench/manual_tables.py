@@ -2,11 +2,15 @@
 
 from collections.abc import Mapping
 
+import production_delays
+import production_peers
 from pages import Excerpt, PageTable
 
 RUN = "This run"
+PRODUCTION_RUN = "The run of the recommended set-up"
+#: The tables that `./bench --manual production` writes.
+PRODUCTION_TABLES = ("production-run", "peers", "production", "round-trips", "delays", "single-shard")
 PRODUCTION_CPU = "Production: CPU of all servers"
-PRODUCTION_BULK = "Production: a bulk load"
 PRODUCTION_TRIPS = "Production: round trips"
 SINGLE_SHARD_TRIPS = "A single-shard database: round trips"
 STAND_ALONE_CPU = "Server CPU per command, µs (stand-alone)"
@@ -50,15 +54,8 @@ def peer_table(unit: str, *excerpts: Excerpt) -> PageTable:
 
 
 PRODUCTION_LOADS = same(
-    "one client, per GET",
-    "one client, per SET",
-    "50 clients, per GET",
-    "50 clients, per SET",
-    "50 clients with pipelines of 32, per GET",
-    "50 clients with pipelines of 32, per SET",
     "pipelines of 100, per SET",
     "pipelines of 20, per MSET of five keys",
-    "per MULTI with 20 INCRs",
     "per script with 20 INCRs",
     "a cache with 50 clients, per command",
     "`redis-cli --pipe`, per SET",
@@ -125,11 +122,35 @@ PERFORMANCE = {
     "run": PageTable(
         ("", "this run"), [Excerpt(RUN, ["fact"], same("machine", "system", "servers", "duration"))], alignment="---"
     ),
-    "production": PageTable(
-        ("µs", *DEPLOYMENTS_AND_RATIOS),
+    "production-run": PageTable(
+        ("", "this run"), [Excerpt(PRODUCTION_RUN, ["fact"], same("machine", "servers", "duration"))], alignment="---"
+    ),
+    "peers": PageTable(
+        ("", "Redis, µs", *production_peers.COLUMNS),
         [
-            Excerpt(PRODUCTION_CPU, DEPLOYMENTS_AND_RATIOS, PRODUCTION_LOADS),
-            Excerpt(PRODUCTION_BULK, DEPLOYMENTS_AND_RATIOS, {"no client, ms per second": "CPU without clients"}),
+            Excerpt(
+                production_peers.TITLE,
+                ("Redis, µs", *production_peers.COLUMNS),
+                same("no client, per second", *production_peers.LOADS),
+            )
+        ],
+    ),
+    "production": PageTable(
+        ("µs", *DEPLOYMENTS_AND_RATIOS), [Excerpt(PRODUCTION_CPU, DEPLOYMENTS_AND_RATIOS, PRODUCTION_LOADS)]
+    ),
+    "delays": PageTable(
+        ("ms", "Apus"),
+        [
+            Excerpt(
+                production_delays.TITLE,
+                ["Apus"],
+                same(
+                    "median",
+                    "p99",
+                    "the slowest one when the replica that is fed first stalls",
+                    "the same when it dies",
+                ),
+            )
         ],
     ),
     "round-trips": PageTable(
@@ -222,17 +243,18 @@ PERFORMANCE = {
     ),
 }
 
+HEADLINE_COLUMNS = ("Apus", "Redis with WAIT")
 #: The label in English and in Chinese, the printed table, and its row.
 PRODUCTION_HEADLINES = [
-    ("CPU per GET, 50 clients, µs", "每次 GET 的 CPU，50 个客户端，µs", PRODUCTION_CPU, "50 clients, per GET"),
-    ("CPU per SET, 50 clients, µs", "每次 SET 的 CPU，50 个客户端，µs", PRODUCTION_CPU, "50 clients, per SET"),
+    ("CPU for a GET, 50 clients", "GET 的 CPU，50 个客户端", production_peers.TITLE, "GET, 50 clients"),
+    ("CPU for a SET, 50 clients", "SET 的 CPU，50 个客户端", production_peers.TITLE, "SET, 50 clients"),
+    ("the same with pipelines of 32", "同上，pipeline 长度为 32", production_peers.TITLE, "SET, 50 pipelines of 32"),
     (
-        "the same with pipelines of 32, µs",
-        "同上，pipeline 长度为 32，µs",
-        PRODUCTION_CPU,
-        "50 clients with pipelines of 32, per SET",
+        "CPU for an MSET of five keys, 50 clients",
+        "含 5 个键的 MSET 的 CPU，50 个客户端",
+        production_peers.TITLE,
+        "MSET of five keys, 50 clients",
     ),
-    ("CPU per job of BullMQ, µs", "每个 BullMQ 任务的 CPU，µs", PRODUCTION_CPU, "BullMQ, per job"),
     ("round trips between the servers for a SET", "一次 SET 在服务器之间的往返次数", PRODUCTION_TRIPS, "SET"),
     (
         "the same for a pipeline of 100 SETs",
@@ -249,8 +271,8 @@ PRODUCTION_HEADLINES = [
 ]
 README = {
     "production": PageTable(
-        ("", *DEPLOYMENTS),
-        [Excerpt(title, DEPLOYMENTS, {label: row}) for label, _, title, row in PRODUCTION_HEADLINES],
+        ("", *HEADLINE_COLUMNS),
+        [Excerpt(title, HEADLINE_COLUMNS, {label: row}) for label, _, title, row in PRODUCTION_HEADLINES],
     ),
     "one-server": PageTable(
         ("", *SERVERS),
@@ -264,8 +286,8 @@ README = {
 }
 CHINESE_README = {
     "production": PageTable(
-        ("", "Apus", "Redis", "Redis 加 WAIT"),
-        [Excerpt(title, DEPLOYMENTS, {label: row}) for _, label, title, row in PRODUCTION_HEADLINES],
+        ("", "Apus", "Redis 加 WAIT"),
+        [Excerpt(title, HEADLINE_COLUMNS, {label: row}) for _, label, title, row in PRODUCTION_HEADLINES],
     )
 }
 

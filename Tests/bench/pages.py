@@ -63,5 +63,9 @@ def marked_names(page: str) -> list[str]:
 
 
 def with_tables(page: str, tables: Mapping[str, PageTable], printed: Printed) -> str:
-    """Returns the page with new text for each marked table."""
-    return MARKED_TABLE.sub(lambda match: match[1] + tables[match[2]].text(printed), page)
+    """Returns the page with new text for each marked table that is among `tables`."""
+
+    def renewed(match: re.Match[str]) -> str:
+        return match[1] + tables[match[2]].text(printed) if match[2] in tables else match[0]
+
+    return MARKED_TABLE.sub(renewed, page)

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from comparison import Report
 from deployments import QUEUE_DATABASE, apus_cluster, replicated_redis
@@ -202,14 +201,14 @@ def report_job_cpu(targets: Sequence[Target], effort: Effort) -> None:
         return [name, *filter(None, cells)]
 
     columns = ["µs per job", *TARGET_NAMES[:2], RATIO_NAMES[0]]
-    Report().table(f"{QUEUE_TITLE}: CPU without replicas", columns, (row(*each) for each in QUEUES.items()))
+    Report().table(f"{QUEUE_TITLE}: CPU of all servers", columns, (row(*each) for each in QUEUES.items()))
 
 
 def report_single_shard(folder: Path, effort: Effort) -> None:
     with started_targets(folder, is_relayed=True, database=QUEUE_DATABASE) as targets:
         report_round_trips(targets, effort, QUEUE_TITLE)
         report_job_rates(targets, effort)
-    with apus_cluster(folder, copy_count=1) as cluster, replicated_redis(folder, copy_count=1) as server:
+    with apus_cluster(folder) as cluster, replicated_redis(folder) as server:
         report_job_cpu([Target(each.in_database(QUEUE_DATABASE)) for each in (cluster, server)], effort)
 
 
@@ -218,12 +217,3 @@ def report_spread_keys(folder: Path, effort: Effort) -> None:
         report_cpu(targets, effort)
     with started_targets(folder, is_relayed=True) as targets:
         report_round_trips(targets, effort)
-
-
-def single_shard(folder: Path, _servers: Any, quick: bool) -> None:
-    report_single_shard(folder, QUICK if quick else FULL)
-
-
-def production(folder: Path, servers: Any, quick: bool) -> None:
-    report_spread_keys(folder, QUICK if quick else FULL)
-    single_shard(folder, servers, quick)

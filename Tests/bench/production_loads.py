@@ -80,10 +80,10 @@ class Commands:
         with contextlib.ExitStack() as ending:
             conversations = [
                 Conversation(
-                    ending.enter_context(target.deployment.app.connect()).socket,
+                    ending.enter_context(target.deployment.entry_of(number).connect()).socket,
                     [self._request(client, target.waits) for _ in range(count)],
                 )
-                for client in target.clients[: self.client_count]
+                for number, client in enumerate(target.clients[: self.client_count])
             ]
             with target.meter(self.client_count * count * self.length) as cost:
                 cost.seconds = converse(conversations)

@@ -4,11 +4,13 @@ No key has a hash tag, so the keys are spread over all shards. The same seed giv
 """
 
 import collections
+import functools
 import random
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from comparison import KEYS
 from exchanges import OK, Exchange, array, bulk, integer, pipeline
+from gateways import slot_of
 from wire import command
 
 PAGE_COUNT = 10_000
@@ -53,14 +55,21 @@ def filling() -> Iterator[Exchange]:
             yield mset([pair(number) for number in range(first, first + 1000)])
 
 
+@functools.cache
+def strings_in(slots: range) -> list[int]:
+    return [number for number in range(KEYS) if slot_of(string(number)[0]) in slots]
+
+
 class Requests:
     """Makes the requests of one client, which must send them all in this order.
 
     It shares the strings and pages with other clients. The counters and hashes are its own, so it knows their values.
     """
 
-    def __init__(self, client: int) -> None:
+    def __init__(self, client: int, strings: Sequence[int] = range(KEYS)) -> None:
+        """`strings` are the numbers of the strings that its GET and SET use."""
         self._client = client
+        self._strings = strings
         self._random = random.Random(client)
         self._counts: collections.Counter[str] = collections.Counter()
         self._hashes: set[str] = set()
@@ -70,11 +79,11 @@ class Requests:
         self._random.seed(self._client)
 
     def get_string(self) -> Exchange:
-        key, value = string(self._random.randrange(KEYS))
+        key, value = string(self._random.choice(self._strings))
         return Exchange(command("GET", key), bulk(value), writes=False)
 
     def set_string(self) -> Exchange:
-        return Exchange(command("SET", *string(self._random.randrange(KEYS))), OK)
+        return Exchange(command("SET", *string(self._random.choice(self._strings))), OK)
 
     def set_and_count(self) -> Exchange:
         """Stores 31 strings, and in their middle adds to a counter of all clients. It adds 0, so its reply is known."""
