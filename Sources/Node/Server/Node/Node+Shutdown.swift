@@ -33,8 +33,18 @@ extension Node {
     package func requestShutdown(_ options: (Configuration) -> ShutdownOptions) -> Bool {
         guard !isShutdownRequested.exchange(true, ordering: .relaxed) else { return false }
         let options = options(configuration.current)
+        shutdownRetry.withLock { $0.noteRequest(options) }
         core.post(.perform { $0.worker.node.whenAllValuesAreHere($0) { $0.shutDown(options, for: nil, $1) } }, to: 0)
         return true
+    }
+
+    /// Repeats a requested shutdown that has failed, as soon as the data can be saved. The first worker calls it at each tick.
+    func retryShutdownIfDue(_ executor: Executor) {
+        guard let options = shutdownRetry.withLock({ $0.dueOptions(at: executor.now) }),
+            canSave(options, executor.worker.configuration), !isShutdownRequested.exchange(true, ordering: .relaxed)
+        else { return }
+        shutdownRetry.withLock { $0.noteAttempt() }
+        core.post(.perform { $0.worker.node.whenAllValuesAreHere($0) { $0.shutDown(options, for: nil, $1) } }, to: 0)
     }
 
     /// Ends the node if a slow script runs, because that keeps a shutdown from beginning. Thread: any.
@@ -114,7 +124,8 @@ extension Node {
 
     /// Lets the node go on. Returns false if no shutdown has begun, or if it is too late.
     package func abortShutdown() -> Bool {
-        guard shutdown.withLock({ $0?.isFinal == false }) else { return false }
+        let isFinal = shutdown.withLock { $0?.isFinal }
+        guard isFinal != true, shutdownRetry.withLock({ $0.cancel() }) || isFinal != nil else { return false }
         log.warning("Shutdown manually aborted.")
         cancelShutdown()
         return true
@@ -298,6 +309,7 @@ extension Node {
             return shutdown?.clients ?? []
         }
         storage.confirmationWaits.remove(Self.shutdownWait)
+        shutdownRetry.withLock { $0.noteFailure(at: Clock.steadyMilliseconds()) }
         isShutdownRequested.store(false, ordering: .relaxed)
         core.endPause(for: .shutdown)
         let reply = Array("-ERR Errors trying to SHUTDOWN. Check logs.\r\n".utf8)

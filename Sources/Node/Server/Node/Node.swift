@@ -77,6 +77,7 @@ package final class Node: @unchecked Sendable {
     let hasWarnedOfOpenBus = Atomic<Bool>(false)
     /// Whether the host has asked for a shutdown.
     let isShutdownRequested = Atomic<Bool>(false)
+    let shutdownRetry = Mutex(ShutdownRetry())
     /// The shutdown that has begun; nil if there is none.
     package let shutdown = Mutex<PlannedShutdown?>(nil)
     /// The highest used memory that a `MemoryReport` has seen.

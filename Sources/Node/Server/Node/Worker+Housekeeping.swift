@@ -71,6 +71,7 @@ extension Worker {
             // The pause outlasts the next tick, which may be late.
             node.storage.appendOnlyFile.slowDownWrites(until: housekeeping.nextTick + 50, executor)
             executor.endDuePauses()
+            node.retryShutdownIfDue(executor)
             if core.isClusterEnabled {
                 tendTransactions()
                 node.placement.tend(node, executor)
