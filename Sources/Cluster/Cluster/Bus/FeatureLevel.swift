@@ -49,13 +49,15 @@ public enum ClusterFeature: Sendable {
     case commandsOf13
     /// The node may answer `commit` before its write quorum, and confirms such commits later.
     case earlyCommits
+    /// The node keeps its promises to a primary for the node timeout that the primary names.
+    case namedTimeouts
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
         case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks, .placement, .standby, .commandsOf13: .apus13
-        case .earlyCommits: .apus14
+        case .earlyCommits, .namedTimeouts: .apus14
         }
     }
 }

@@ -148,10 +148,12 @@ extension ClusterCore {
         mark: MembershipMark.Flags = [],
         adding extra: PingExtension? = nil
     ) {
-        if type != .pong { links[id].unansweredSince.append(now) }
+        let timeout = type != .pong && receiver.map(readsTimeouts) == true ? nodeTimeout : nil
+        if type != .pong { links[id].unansweredSince.append(UnansweredPing(sent: now, namedTimeout: timeout)) }
         var heartbeat = Heartbeat(gossip: entries)
         let isCapable = receiver.map { nodes[$0].flags.contains(.understandsExtensions) } ?? false
         if isCapable || links[id].carriesExtensions { heartbeat.extensions = extensions(for: receiver) }
+        if let timeout { heartbeat.extensions.append(.nodeTimeout(timeout)) }
         if let extra { heartbeat.extensions.append(extra) }
         var header = header(.extensions, flags)
         header.membership?.flags.formUnion(mark)

@@ -30,7 +30,7 @@ extension ClusterCore {
     /// Records that `node` has heard from this node at `time` or later.
     mutating func noteContact(with node: NodeIndex, at time: Instant) {
         nodes[node].leaseTimes.knowsRivalSince = nil
-        guard !mayHaveLostVote(node) else { return }
+        guard !mayHaveLostVote(node), hasConfirmedTimeout(node) else { return }
         nodes[node].leaseTimes.contactedAt = max(time, nodes[node].leaseTimes.contactedAt ?? time)
     }
 

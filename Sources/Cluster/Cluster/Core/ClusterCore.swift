@@ -23,6 +23,7 @@ package struct ClusterCore: Sendable {
 
     package var standing: Standing
     var identity = Identity()
+    var timeouts = TimeoutRecord()
     var healthCheck = HealthCheck()
     var replication: ReplicationState
     package internal(set) var replicationOffset: UInt64 = 0 {

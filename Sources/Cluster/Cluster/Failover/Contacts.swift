@@ -21,9 +21,9 @@ struct Contacts: Sendable {
     /// Heartbeats alone are not enough, because a node is not pinged while gossip says that it is alive. The nodes that
     /// answered last are asked first.
     mutating func request(among voters: [NodeIndex], needed: Int, _ core: inout ClusterCore) {
-        let contactLimit = core.now - core.nodeTimeout / 2
+        let contactLimit = core.now - core.leaseTimeout / 2
         // A query without an answer for an eighth of the node timeout does not count any more: another node is asked.
-        let queryLimit = core.now - core.nodeTimeout / 8
+        let queryLimit = core.now - core.leaseTimeout / 8
         let silent = voters.filter {
             !core.nodes[$0].leaseTimes.contactedAt.isAfter(contactLimit) && !askedAt[$0].isAfter(queryLimit)
         }
@@ -53,10 +53,10 @@ struct Contacts: Sendable {
     ///
     /// - Returns: whether an answer is expected. If not, the caller sends a PING.
     private mutating func queryContact(_ voter: NodeIndex, on link: LinkID, _ core: inout ClusterCore) -> Bool {
-        guard core.nodes[voter].flags.contains(.understandsLightModule), core.links[link].hasAnswered else {
-            return false
-        }
-        if let asked = askedAt[voter], core.now - asked >= core.nodeTimeout / 8 {
+        guard core.nodes[voter].flags.contains(.understandsLightModule), core.links[link].hasAnswered,
+            core.hasConfirmedTimeout(voter)
+        else { return false }
+        if let asked = askedAt[voter], core.now - asked >= core.leaseTimeout / 8 {
             answersQueries[voter] = false
             askedAt[voter] = nil
         }
@@ -99,7 +99,7 @@ struct Contacts: Sendable {
     // MARK: Giving contacts
 
     /// Whether this node lets a primary count its answer as a contact. If so, it votes for no successor of the primary
-    /// for a node timeout.
+    /// for a node timeout: the longer of its own and that of the primary.
     private static func backs(_ index: NodeIndex, _ core: inout ClusterCore) -> Bool {
         guard !core.hasRival(index), core.successor(of: index) == nil, !core.mayHaveLostVote(.myself),
             core.sharesRoll(with: index)

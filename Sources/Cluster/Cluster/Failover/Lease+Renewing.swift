@@ -6,6 +6,7 @@ extension Lease {
     /// Computes the end of the lease from the contacts, which prove that other primaries have heard from this node, and
     /// asks for new ones in time. Called at every tick, and when this node replaces its primary.
     mutating func renew(_ core: inout ClusterCore) {
+        core.raiseLeaseTimeoutIfConfirmed()
         let former = (end: end, isHeld: isHeld(at: core.now))
         let terms = leaseTerms(core)
         if update(terms, at: core.now), let terms {
@@ -19,6 +20,14 @@ extension Lease {
         publish(to: &core.standing)
         if end != former.end { core.add(.renewLease(until: end)) }
         if core.holdsLease != former.isHeld || !core.holdsLease { core.schedule(.healthCheck) }
+    }
+
+    /// Shortens the lease before any member learns of a lower timeout, because its promise then ends sooner.
+    mutating func nodeTimeoutDidChange(formerLeaseTimeout former: Duration, _ core: inout ClusterCore) {
+        core.nodeTimeoutDidChange(formerLeaseTimeout: former)
+        countAgain()
+        renew(&core)
+        core.nameTimeoutToAll()
     }
 
     /// A promoted replica counts only from its next answer. If this node asked it only at the next count, a second failover
@@ -40,7 +49,7 @@ extension Lease {
         return Lease.Terms(
             contactsNeeded: needed,
             ownsSlots: ownsSlots,
-            nodeTimeout: core.nodeTimeout,
+            nodeTimeout: core.leaseTimeout,
             canSpareContact: !core.nodes.roll.namesVoters && core.nodes.voterCount.isMultiple(of: 2)
         )
     }

@@ -73,6 +73,9 @@ struct Lease: Sendable {
         return false
     }
 
+    /// Makes the next `update` ask for a count.
+    mutating func countAgain() { countDue = Instant(milliseconds: .min) }
+
     /// Computes the end of the lease.
     ///
     /// - Parameter contacts: the last contact with each of the other voting primaries, in any order.

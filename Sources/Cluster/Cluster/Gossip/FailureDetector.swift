@@ -66,7 +66,10 @@ struct FailureDetector: Sendable {
     /// Applies a PONG, which proves that the node is alive.
     func receivePong(from index: NodeIndex, _ header: BusHeader, on link: LinkID, _ core: inout ClusterCore) {
         if !core.links[link].unansweredSince.isEmpty {
-            let sent = core.links[link].unansweredSince.removeFirst()
+            let ping = core.links[link].unansweredSince.removeFirst()
+            let sent = ping.sent
+            // A node that does not know this one yet has not noted the timeout.
+            if header.membership?.addressee == core.myself.id.prefix { core.noteConfirmation(of: ping, by: index) }
             let flags = header.handOver.contains(.isCapable) ? header.handOver : []
             if let run = header.membership?.run { core.nodes[index].presence.noteAnswer(of: run, toPingAt: sent) }
             if index == core.myself.replicaOf { Successors.noteOffsetOfPrimary(header, pingSent: sent, &core) }

@@ -68,7 +68,7 @@ extension NodesConfiguration {
             if name == "lastVoteEpoch" { lastVoteEpoch = try number(value, "lastVoteEpoch") }
             if name == "apusVersion" { serverVersion = value.isEmpty ? nil : String(value) }
             guard identity.read(name, value), handOvers.read(name, value), autopilot.read(name, value),
-                roll.read(name, value), copies.read(name, value)
+                roll.read(name, value), copies.read(name, value), timeouts.read(name, value)
             else {
                 throw Failure(.invalidVariable(String(name), value: String(value)))
             }

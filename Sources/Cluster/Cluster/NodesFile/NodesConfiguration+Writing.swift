@@ -14,6 +14,7 @@ extension NodesConfiguration {
         if autopilot != AutopilotRecord() { text += "vars\(autopilot.text)\n" }
         if roll != VoterRoll() { text += "vars voters \(roll.word)\n" }
         if copies != CopyRecord() { text += "vars\(copies.text)\n" }
+        if timeouts != TimeoutRecord() { text += "vars\(timeouts.text)\n" }
         return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\(handOvers.text)\n"
     }
 }

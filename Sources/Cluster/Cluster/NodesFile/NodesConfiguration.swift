@@ -39,6 +39,7 @@ public struct NodesConfiguration: Equatable, Sendable {
     var autopilot = AutopilotRecord()
     var roll = VoterRoll()
     var copies = CopyRecord()
+    var timeouts = TimeoutRecord()
     /// The version of Apus that wrote the file; nil for a file without the pairs `apusFormat` and `apusVersion`.
     var serverVersion: String?
 

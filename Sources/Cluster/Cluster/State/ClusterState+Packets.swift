@@ -84,6 +84,9 @@ extension ClusterState {
             if case .pong(let heartbeat) = body, let recollection = Recollection(in: heartbeat) {
                 receive(recollection, with: heartbeat.gossip, from: sender)
             }
+            if let timeout = body.heartbeat?.extensions.lazy.compactMap(\.nodeTimeout).first {
+                core.noteNamed(timeout, by: sender)
+            }
             guard !Recollections.isDoubtful(header, from: sender, core) else {
                 return receiveDoubtful(body, header, from: sender, on: id)
             }
@@ -259,7 +262,7 @@ extension ClusterState {
         wasKnown: Bool,
         on id: LinkID
     ) {
-        if let sent = core.links[id].unansweredSince.first,
+        if let sent = core.links[id].unansweredSince.first?.sent,
             header.port == core.nodes[index].ports(onTLSBus: core.configuration.usesTLS).first
         {
             core.links[id].answeredPing = sent

@@ -12,6 +12,7 @@ extension ClusterState {
             autopilot: core.autopilotRecord,
             roll: core.nodes.roll,
             copies: restart.record(core),
+            timeouts: core.timeoutRecord,
             serverVersion: core.configuration.serverVersion
         ).text(busUsesTLS: core.configuration.usesTLS)
     }
@@ -52,6 +53,7 @@ extension ClusterState {
         core.identity = saved.identity
         core.autopilotRecord = saved.autopilot
         core.nodes.roll = saved.roll
+        core.restore(saved.timeouts)
         core.epochs.lastVote = saved.lastVoteEpoch
         core.epochs.current = core.nodes.indices.reduce(saved.currentEpoch) { max($0, core.nodes[$1].configEpoch) }
         core.replication.noteStart()

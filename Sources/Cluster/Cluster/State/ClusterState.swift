@@ -173,7 +173,9 @@ public struct ClusterState: Sendable {
         if new.allNodesVote != core.configuration.allNodesVote { core.schedule(.pongBroadcast) }
         if core.configuration.replicaWriteQuorum == 0 { failover.noteLackOfQuorum(at: core.now) }
         if new.announcedIP.isEmpty, !formerIP.isEmpty { membership.distrustOwnAddress() }
+        let former = (node: core.nodeTimeout, lease: core.leaseTimeout)
         core.configuration = new.bounded()
+        if core.nodeTimeout != former.node { lease.nodeTimeoutDidChange(formerLeaseTimeout: former.lease, &core) }
         Addresses.applyConfiguration(replacing: formerIP, &core)
     }
 

@@ -45,7 +45,7 @@ public struct ClusterLink: Sendable {
     package var hasToldDigest = false
     var inbox = BusInbox()
     /// When the unanswered PINGs and MEETs were sent, oldest first. PONGs come in the same order.
-    var unansweredSince: [Instant] = []
+    var unansweredSince: [UnansweredPing] = []
 }
 
 /// The open links, oldest first.
@@ -109,4 +109,10 @@ package struct LinkTable: Sendable {
         }
         return low < ids.count && ids[low] == id.rawValue ? low : nil
     }
+}
+
+struct UnansweredPing: Sendable {
+    let sent: Instant
+    /// The node timeout that it has named, if any.
+    let namedTimeout: Duration?
 }

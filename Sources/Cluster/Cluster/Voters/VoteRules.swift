@@ -62,7 +62,7 @@ enum VoteRules {
         // This node does not know what it has promised before its restart, or what its predecessor has promised.
         return holders.contains {
             core.now - max(core.nodes[$0].leaseTimes.backedAt ?? core.epochs.votesSince, core.epochs.votesSince)
-                <= core.nodeTimeout
+                <= core.promiseDuration(to: $0)
         }
     }
 }
