@@ -82,12 +82,12 @@ def members(request, tmp_path):
 
 
 def settle(members):
-    def has_three_replicas():
+    def has_all_replicas():
         linked = sum(member.replication().get("master_link_status") == "up" for member in members)
         known = {sum("slave" in line[2] for line in member.nodes().values()) for member in members}
-        return linked == 3 and known == {3}
+        return {linked, *known} == {len(members) - 3}
 
-    wait_for(has_three_replicas, 60, what="each primary has a replica")
+    wait_for(has_all_replicas, 60, what="all but the three primaries are replicas")
     nodes.wait_for_cluster(members)
 
 
