@@ -26,6 +26,8 @@ EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
     return 0;
 }
 
+EXPORT int timespec_get(struct timespec *time, int base) { return clock_gettime(CLOCK_REALTIME, time), base; }
+
 EXPORT int gettimeofday(struct timeval *time, void *zone) {
     *time = (struct timeval){wall_time() / SECOND, wall_time() % SECOND / MICROSECOND};
     return 0;

@@ -58,7 +58,9 @@ bool emulate_tick_counter(greg_t *registers) {
     if (memcmp(code, usual_code, strlen(usual_code)) == 0 && replace(code)) return true;
     bool is_plain = memcmp(code, "\x0f\x31", 2) == 0, has_processor = memcmp(code, "\x0f\x01\xf9", 3) == 0;
     if (!is_plain && !has_processor) return false;
-    uint64_t ticks = read_monotonic_clock();
+    // The C library also reads the real clock, with code of the kernel that repeats the instruction if a tick intervenes.
+    bool is_of_kernel = (uintptr_t)code - getauxval(AT_SYSINFO_EHDR) < 4 * page_byte_count;
+    uint64_t ticks = is_of_kernel ? 0 : read_monotonic_clock();
     registers[REG_RAX] = (uint32_t)ticks;
     registers[REG_RDX] = ticks >> 32;
     if (has_processor) registers[REG_RCX] = 0;
