@@ -30,10 +30,11 @@ LEAST_FREE_BYTES = 2 << 30
 
 
 @contextlib.contextmanager
-def folder_of(seed: int) -> Iterator[Path]:
-    """The nodes store and send their paths, so all runs of a seed use the same folder, one after the other."""
+def folder_of(draw: Draw) -> Iterator[Path]:
+    """The nodes store and send their paths, so all runs of a draw use the same folder, one after the other."""
+    name = f"apus-lockstep-{draw.seed}-{hashlib.sha256(draw.arguments.encode()).hexdigest()[:8]}"
     has_room = MEMORY.is_dir() and shutil.disk_usage(MEMORY).total >= LEAST_FREE_BYTES
-    folder = (MEMORY if has_room else Path(tempfile.gettempdir())) / f"apus-lockstep-{seed}"
+    folder = (MEMORY if has_room else Path(tempfile.gettempdir())) / name
     while True:
         folder.mkdir(exist_ok=True)
         with contextlib.ExitStack() as cleanup, contextlib.suppress(FileNotFoundError):
@@ -53,7 +54,7 @@ def folder_of(seed: int) -> Iterator[Path]:
 
 
 def run_in_lockstep(draw: Draw, kept: Path | None) -> Result:
-    with folder_of(draw.seed) as folder:
+    with folder_of(draw) as folder:
         (program := folder / "apus").symlink_to(Path(shutil.which(SERVER[0]) or SERVER[0]).resolve(strict=True))
         server = shlex.join([str(program), *SERVER[1:]])
         try:
