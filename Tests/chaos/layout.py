@@ -1,6 +1,7 @@
 """Reads the roles and slots as one node sees them, and tells whether a shard is at rest."""
 
 import binascii
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
@@ -8,6 +9,8 @@ from servers import Server, Unsettled
 from settings import SLOT_COUNT
 
 ENDED_MIGRATIONS = (b"success", b"failed", b"cancelled")
+#: Under load, a replica outside the write quorum is always behind by the batch that it gets within this time.
+BATCH_SECONDS = 0.012
 
 
 def slot_of(key: str | bytes) -> int:
@@ -15,6 +18,7 @@ def slot_of(key: str | bytes) -> int:
     name = key.encode() if isinstance(key, str) else key
     tag, brace, _ = name.partition(b"{")[2].partition(b"}")
     return binascii.crc_hqx(tag if tag and brace else name, 0) % SLOT_COUNT
+
 
 
 @dataclass(frozen=True)
@@ -89,6 +93,9 @@ def require_synchronized(primary: Server, replicas: Sequence[Server]) -> None:
     source = primary.fields("INFO", "replication")
     for replica in replicas:
         copy = replica.fields("INFO", "replication")
+        if int(copy.get("slave_repl_offset", 0)) < int(source["master_repl_offset"]):
+            time.sleep(BATCH_SECONDS)
+            copy = replica.fields("INFO", "replication")
         if (
             copy.get("master_link_status") != "up"
             or copy["master_replid"] != source["master_replid"]
