@@ -44,6 +44,21 @@ def test_a_lost_shard_and_then_a_write_quorum_return(start, tmp_path):
     assert cluster.gateway("APPEND", "{c}", "er") == 5
 
 
+def test_a_primary_that_restarts_empty_without_a_majority_does_not_empty_its_replicas(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 2, "--appendonly", "no", "--save", "")
+    store(cluster, "old")
+    restarting = cluster.shard("{a}")[0]
+    kill(cluster.shard("{b}")[0], cluster.shard("{c}")[0], restarting)
+    for file in restarting.folder.glob("*.rdb"):
+        file.unlink()
+    restarting.start()
+
+    cluster.run("recover", "--yes")
+
+    wait_for_value([b"old"] * 3, lambda: cluster.gateway("MGET", *TAGS), 30)
+    assert cluster.shard("{a}")[0] is not restarting
+
+
 def test_a_majority_that_returns_does_no_harm(start, tmp_path):
     cluster = Recommended(start, tmp_path, 1)
     store(cluster, "old")

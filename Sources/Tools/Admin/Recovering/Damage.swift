@@ -19,6 +19,8 @@ struct Damage {
         var leader: Survey.Node? { hasPrimary ? owner : survivors.first }
         /// Whether no node that answers has ever had its data.
         var isLost: Bool { !hasPrimary && leader?.hasCopy != true }
+        /// Whether its primary answers, but has less than a replica that does not follow it, as after a restart.
+        var awaitsSuccessor: Bool { owner.isUp && survivors.first.map { $0.id != owner.id && !$0.isLinked } == true }
     }
 
     let survey: Survey

@@ -68,7 +68,9 @@ struct RecoveryRun: Sendable {
             try runner.run(.assign(shard.newSlots, to: shard.primary.id))
         }
         if !journal.nodes.isEmpty { try outrankDeadNodes() }
-        try runner.settle(awaiting: plan.shards.flatMap(\.replicas).map(\.id))
+        // A replica may have replaced a primary that had restarted.
+        let owners = Set(try cluster.survey().owners.map(\.id))
+        try runner.settle(awaiting: plan.shards.flatMap(\.replicas).map(\.id).filter { !owners.contains($0) })
         try wait(until: "the open transactions have ended") { try sendDecisions() == 0 }
         for shard in plan.shards where !shard.movedSlots.isEmpty {
             try cluster.moving(shard.movedSlots, to: "\(shard.primary.id)").run(reporter)
@@ -184,6 +186,12 @@ struct RecoveryRun: Sendable {
 
     /// Nodes that return then find better claims to all their slots.
     private func outrankDeadNodes() throws {
+        // OUTRANK ends a hand-over, after which a restarted primary would overwrite the better copies.
+        try wait(until: "replicas have replaced the primaries that have restarted with less data") {
+            !Damage(try cluster.survey(), writeQuorum: plan.damage.writeQuorum).shards.contains(
+                where: \.awaitsSuccessor
+            )
+        }
         for owner in try cluster.survey().owners {
             guard !plan.damage.hasMajority || owner.line.slots.overlaps(plan.lostSlots) || owner.handOverObstacle != nil
             else { continue }
