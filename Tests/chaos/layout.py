@@ -20,7 +20,6 @@ def slot_of(key: str | bytes) -> int:
     return binascii.crc_hqx(tag if tag and brace else name, 0) % SLOT_COUNT
 
 
-
 @dataclass(frozen=True)
 class Shard:
     primary: Server

@@ -67,11 +67,14 @@ KNOWN_FAULTS = (
         "lose-cluster",
         definitions=r"a\d+ has other rules for the users metrics",
     ),
-    _known(
-        "A dictionary stops the recovery of a whole cluster.",
-        "lose-cluster",
-        features="search",
-        recovery=r"apus cluster recover has failed .* has not answered for 30 seconds\. No key was changed\.",
+    *(
+        _known(
+            "A dictionary stops the recovery of a whole cluster.",
+            fault,
+            features="search",
+            recovery=r"apus cluster recover has failed .* has not answered for 30 seconds\. No key was changed\.",
+        )
+        for fault in ("lose-cluster", "lose-standby")
     ),
     # Regions
     _known(

@@ -94,7 +94,7 @@ def refuse(scene: Scene) -> None:
     name, value, usual = "min-replicas-to-write", 9, 0
     if draw.features.isdisjoint({Feature.EVICTION, Feature.TIER}) and scene.chance.random() < 0.5:
         name, value, usual = "maxmemory", 1, draw.memory_bytes
-        scene.effects.is_full = True
+        scene.effects.is_full = scene.effects.had_lower_limit = True
     scene.note(f"{node} refuses writes by {name}")
     with holding(scene, [node], silences=False) as nodes:
         for seconds in [*(scene.chance.uniform(0, 0.1) for _ in range(6)), LONG_REFUSAL_SECONDS] if nodes else ():
@@ -107,6 +107,7 @@ def refuse(scene: Scene) -> None:
 def store_outage(scene: Scene) -> None:
     deployment = scene.site.deployment
     scene.note("the store is away")
+    scene.effects.had_store_outage = True
     deployment.mount_store(False)
     last(scene)
     deployment.mount_store(True)

@@ -18,6 +18,7 @@ from worlds.world import Links
 
 def renew_shard(scene: Scene) -> None:
     """Replaces each node by an empty one at its address. As in a rolling update, /readyz tells when to go on."""
+    scene.effects.has_lost_spools = True
     with holding(scene, scene.chance.sample(scene.shard.members, len(scene.shard.members))) as nodes:
         for node in nodes:
             scene.note(f"replace {node} by an empty node")

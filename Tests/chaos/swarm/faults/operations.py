@@ -82,7 +82,7 @@ def fill(scene: Scene) -> None:
         pass
     held_bytes = len(names) * FILLER_BYTES + ballast.bytes_per_shard(draw)
     scene.note(f"it is full with {held_bytes // MB} of {room_bytes // MB} MB")
-    if held_bytes < room_bytes / 2:
+    if held_bytes < room_bytes / 2 and not scene.effects.had_lower_limit:
         symptom = f"a shard is full with {held_bytes // MB} MB, and has room for {room_bytes // MB} MB"
         scene.report(Check.ROOM, symptom)
     scene.chance.shuffle(names)  # In their order, the removals would free whole segments of the tier.

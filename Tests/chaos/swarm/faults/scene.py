@@ -24,8 +24,12 @@ class Effects:
     read_bytes: int = 0
     #: Whether a shard was made to refuse or evict for lack of memory.
     is_full: bool = False
-    #: Whether a spool had no room. The archive then has a gap, because writes never wait for it.
-    may_have_gap: bool = False
+    #: Whether `maxmemory` was lowered for a moment.
+    had_lower_limit: bool = False
+    had_full_spool: bool = False
+    had_store_outage: bool = False
+    #: Whether each node of a shard has lost its spool.
+    has_lost_spools: bool = False
     #: The names of the nodes that a disruption has hit, and of the primaries that were replaced.
     failed_nodes: set[str] = field(default_factory=set)
     #: Those of the failed nodes that may have missed their heartbeats.
@@ -41,6 +45,11 @@ class Effects:
     later_checks: list[tuple[Check, Callable[[], Iterable[str]]]] = field(default_factory=list)
     #: It is closed after the checks.
     cleanup: ExitStack = field(default_factory=ExitStack)
+
+    @property
+    def may_have_gap(self) -> bool:
+        """Writes never wait for the archive. So it lacks those that found no room, or that no node could upload."""
+        return self.had_full_spool or (self.has_lost_spools and self.had_store_outage)
 
 
 @dataclass(frozen=True)

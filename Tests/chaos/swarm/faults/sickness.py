@@ -38,7 +38,7 @@ def full_disk(scene: Scene, node: Server) -> None:
     """The disk fills up in the middle of a write. Sometimes the node is killed before it has room again."""
     part = scene.chance.choice(PARTS)
     scene.note(f"there is no room for {part}*")
-    scene.effects.may_have_gap |= SPOOL.startswith(part)
+    scene.effects.had_full_spool |= SPOOL.startswith(part)
     # As in Redis, a replica that cannot write its log ends, and so does a node that cannot save nodes.conf.
     with node.restarted_after_errors():
         with scene.lockstep.full_disk(f"{node.folder}/{part}", free_bytes=scene.chance.randrange(20_000)):

@@ -12,6 +12,7 @@ from fleet import retry
 from layout import Layout
 from servers import Server, Unsettled
 from settings import NODE_TIMEOUT_SECONDS, PATIENCE_SECONDS
+from swarm.faults.scene import Effects
 from swarm.site import Site
 from worlds.virtual import VirtualWorld
 
@@ -28,8 +29,10 @@ class Faults:
         faults.append(self._fall_behind)
         self._faults = itertools.cycle(self._chance.sample(faults, len(faults)))
 
-    def cause_next(self) -> None:
-        next(self._faults)(self._site.wait_for_health())
+    def cause_next(self, effects: Effects) -> None:
+        fault = next(self._faults)
+        effects.had_store_outage |= fault == self._lose_stores
+        fault(self._site.wait_for_health())
         self._site.wait_for_health()
 
     @contextlib.contextmanager

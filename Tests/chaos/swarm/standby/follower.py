@@ -48,7 +48,7 @@ class Follower:
         clients = [Transfers(self._source, self._bank), Audits(self.site, self._bank)]
         with running(clients):
             with ThreadPoolExecutor(1) as operator:
-                own_faults = operator.submit(self._cause_faults)
+                own_faults = operator.submit(self._cause_faults, effects)
                 yield
             own_faults.result()
             if effects.may_have_gap:
@@ -81,9 +81,9 @@ class Follower:
         follow_again(self.site)
         self._copies.accept(wait_for_present(self.site))
 
-    def _cause_faults(self) -> None:
+    def _cause_faults(self, effects: Effects) -> None:
         for _ in range(FAULTS_PER_ROUND):
-            self._faults.cause_next()
+            self._faults.cause_next(effects)
 
     def _require_audit(self) -> None:
         if not self._bank.audit_count:
