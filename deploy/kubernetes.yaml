@@ -42,6 +42,9 @@ kind: Service
 metadata:
   name: apus
   labels: {"app.kubernetes.io/component":"apus","app.kubernetes.io/instance":"apus","app.kubernetes.io/name":"apus"}
+  annotations:
+    # `helm upgrade` reads this, so that the cluster keeps its node timeout and its voters.
+    apus/installed-defaults: "{\"cluster-node-timeout\":\"3000\"}"
 spec:
   clusterIP: None
   # Nodes must find each other by name before they are ready.
@@ -104,6 +107,8 @@ spec:
             - "6"
             - --cluster-autopilot-replicas
             - "1"
+            - --cluster-node-timeout
+            - "3000"
             # One lost shard does not stop the others.
             - --cluster-require-full-coverage
             - "no"

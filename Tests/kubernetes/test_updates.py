@@ -3,6 +3,7 @@
 import json
 import shutil
 import uuid
+from itertools import pairwise
 
 import pytest
 
@@ -13,6 +14,7 @@ CHART = ROOT / "deploy/helm/apus"
 UPDATE = "bash", CHART / "update-pods.bash", "apus"
 FORMER_CHART = ROOT / "Tests/kubernetes/chart-1.2"
 UNGUARDED = "--set", "guard.enabled=false"
+TWO_REPLICAS = "--set", "nodes=9,replicasPerShard=2"
 PODS = [f"apus-{number}" for number in range(6)]
 
 
@@ -277,3 +279,63 @@ def test_a_release_can_go_back_to_the_former_chart(client, server_side):
     client.run("helm", "rollback", "apus")
 
     assert client.run("kubectl", "get", "statefulset/apus", "-o", "jsonpath={.spec.updateStrategy.type}") == "OnDelete"
+
+
+def timeout_and_voters(client):
+    """The last values among the arguments of the pods. None leaves the default of the server."""
+    path = "jsonpath={.spec.template.spec.containers[0].args}"
+    options = dict(pairwise(json.loads(client.run("kubectl", "get", "statefulset/apus", "-o", path))))
+    return options.get("--cluster-node-timeout"), options.get("--cluster-voters")
+
+
+@pytest.mark.parametrize("server_side", ["true", "false"])
+@pytest.mark.parametrize(
+    "chart, expected", [(FORMER_CHART, (None, None)), (CHART, ("3000", "all"))], ids=["old", "new"]
+)
+def test_a_release_keeps_its_node_timeout_and_voters(client, chart, expected, server_side):
+    unguarded = UNGUARDED if chart == CHART else ()
+    options = "--set", "image=old", *TWO_REPLICAS, *unguarded, f"--server-side={server_side}"
+    client.run("helm", "install", "apus", chart, *options)
+    assert timeout_and_voters(client) == expected
+
+    for options in (["--reset-then-reuse-values"], ["--reuse-values"], ["--reset-values", *TWO_REPLICAS], TWO_REPLICAS):
+        install(client, "new", *UNGUARDED, *options)
+        assert timeout_and_voters(client) == expected, options
+
+    client.run("kubectl", "delete", "statefulset/apus")
+    install(client, "new", "--reuse-values")
+    assert timeout_and_voters(client) == expected
+
+
+@pytest.mark.parametrize("before, after, voters", [(1, 2, None), (2, 1, "all")])
+def test_another_number_of_replicas_does_not_change_the_voters(client, before, after, voters):
+    install(client, "old", "--set", f"nodes=9,replicasPerShard={before}")
+
+    install(client, "old", "--set", f"nodes=9,replicasPerShard={after}")
+
+    assert timeout_and_voters(client) == ("3000", voters)
+
+
+@pytest.mark.parametrize("is_new, defaults", [(False, (None, None)), (True, ("3000", "all"))])
+def test_config_overrides_the_node_timeout_and_voters_until_it_is_removed(client, is_new, defaults):
+    if not is_new:
+        client.run("helm", "install", "apus", FORMER_CHART, "--set", "image=old", *TWO_REPLICAS)
+    config = "--set", "config.cluster-node-timeout=5000,config.cluster-voters=primaries"
+
+    install(client, "old", *UNGUARDED, *TWO_REPLICAS, *config)
+    assert timeout_and_voters(client) == ("5000", "primaries")
+    install(client, "new", "--reuse-values")
+    assert timeout_and_voters(client) == ("5000", "primaries")
+    install(client, "new", *UNGUARDED, *TWO_REPLICAS, "--reset-values")
+    assert timeout_and_voters(client) == defaults
+
+
+@pytest.mark.parametrize(
+    "manifest, timeout", [("Tests/kubernetes/manifest-1.1.yaml", None), ("deploy/kubernetes.yaml", "3000")]
+)
+def test_a_cluster_keeps_its_node_timeout_when_it_moves_to_helm(client, manifest, timeout):
+    apply(client, manifest, "old")
+
+    install(client, "new", *UNGUARDED, "--take-ownership", "--force-conflicts")
+
+    assert timeout_and_voters(client) == (timeout, None)

@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 from dataclasses import replace
+from itertools import pairwise
 
 import pytest
 
@@ -71,6 +72,32 @@ def test_the_usual_values_reach_their_objects():
 )
 def test_a_value_is_passed_on(value, text):
     assert text in render("--set", value)
+
+
+@pytest.mark.parametrize(
+    "values, timeouts, voters",
+    [
+        ("replicasPerShard=0", ["3000"], []),
+        ("replicasPerShard=1", ["3000"], []),
+        ("replicasPerShard=2", ["3000"], ["all"]),
+        ("replicasPerShard=3", ["3000"], ["all"]),
+        ("replicasPerShard=1,singleShard=true", ["3000"], ["all"]),
+        ("replicasPerShard=2,singleShard=true", ["3000"], ["all"]),
+        ("replicasPerShard=1,config.cluster-voters=all", ["3000"], ["all"]),
+        ("replicasPerShard=2,config.cluster-node-timeout=5000", ["5000"], ["all"]),
+        (
+            "replicasPerShard=2,config.cluster-node-timeout=15000,config.cluster-voters=primaries",
+            ["15000"],
+            ["primaries"],
+        ),
+    ],
+)
+def test_a_new_cluster_gets_a_node_timeout_and_voters_unless_config_has_them(values, timeouts, voters):
+    (container,) = objects("--set", f"nodes=12,{values}")["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    pairs = list(pairwise(container["args"]))
+
+    assert [value for name, value in pairs if name == "--cluster-node-timeout"] == timeouts
+    assert [value for name, value in pairs if name == "--cluster-voters"] == voters
 
 
 def test_helm_finds_no_fault():

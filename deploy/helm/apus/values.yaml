@@ -27,6 +27,8 @@ storage:
 # Further directives of docs/configuration.md, such as `maxmemory-policy: allkeys-lru`. They override those of the chart.
 # A list repeats a directive, as in `user: ["app on #SHA256_OF_THE_PASSWORD ~* &* +@all -@admin", …]`.
 # $(NAME) stands for a variable of `extraEnv`.
+# A new release gets `cluster-node-timeout: 3000`, and with two or more replicas per shard `cluster-voters: all`. `helm upgrade`
+# changes neither. For an existing cluster under Argo CD or `helm template`, set both here (docs/install.md).
 config: {}
 # Refuses an unknown directive, and a `maxmemory` that does not fit into `resources`.
 checkSettings: true

@@ -13,6 +13,13 @@
 - --replica-write-quorum
 - "1"
 {{- end }}
+{{- range $name, $value := include "apus.installedDefaults" . | mustFromJson }}
+{{- $isSetBelow := or (hasKey $.Values.config $name) (and $.Values.singleShard (eq $name "cluster-voters")) }}
+{{- if not $isSetBelow }}
+- --{{ $name }}
+- {{ quote $value }}
+{{- end }}
+{{- end }}
 {{- if .Values.singleShard }}
 - --cluster-allow-cross-slot
 - "yes"

@@ -27,6 +27,20 @@
 {{ mul (ternary 3 1 (not .Values.singleShard)) (add1 .Values.replicasPerShard) }}
 {{- end }}
 
+{{/*
+The directives that a cluster gets at its installation and then keeps, as JSON. An annotation of the headless Service records them,
+because users delete the StatefulSet to change `storage`. A Service without the annotation means the defaults of the server.
+*/}}
+{{- define "apus.installedDefaults" -}}
+{{- with lookup "v1" "Service" .Release.Namespace (include "apus.name" .) }}
+{{- dig "metadata" "annotations" "apus/installed-defaults" "{}" . }}
+{{- else }}
+{{- $defaults := dict "cluster-node-timeout" "3000" }}
+{{- if ge (int .Values.replicasPerShard) 2 }}{{ $_ := set $defaults "cluster-voters" "all" }}{{ end }}
+{{- toJson $defaults }}
+{{- end }}
+{{- end }}
+
 {{- define "apus.serviceAccount" -}}
 {{- with .Values.serviceAccount }}
 {{- if .name }}{{ .name }}{{ else if .create }}{{ include "apus.name" $ }}{{ end }}

@@ -34,6 +34,9 @@ kind: Service
 metadata:
   name: {{ $name }}
   labels: {{ include "apus.labels" (list . dict) }}
+  annotations:
+    # `helm upgrade` reads this, so that the cluster keeps its node timeout and its voters.
+    apus/installed-defaults: {{ include "apus.installedDefaults" . | quote }}
 spec:
   clusterIP: None
   # Nodes must find each other by name before they are ready.
