@@ -21,6 +21,7 @@ MEMORY_MEGABYTES = 3800
 CPU_SECONDS = 600
 
 ONE_OWNER = "oneOwner"
+ONE_WINNER = "oneWinner"
 NO_LOST_WRITE = "noLostWrite"
 NO_ORPHAN_KEYS = "noOrphanKeys"
 NO_DEAD_END = "noDeadEnd"
@@ -55,6 +56,13 @@ THREE = "ELECTIONS=3 RESTARTS=0"
 ONE = "ELECTIONS=1 RESTARTS=0"
 TWO_SHARDS = "PARTICIPANTS=1 ATTEMPTS=1"
 ENDLESS = "ENDLESS=1 FAULTS=0"
+OTHER_AUTHOR = "OTHER=0"
+SECOND_AUTHOR = "NODES=3 ELECTIONS=3 VERSIONS=3"
+SECOND_FAILOVER = "ELECTIONS=3 VERSIONS=3 ORDER=113"
+LATE_CHANGES = f"{OTHER_AUTHOR} VERSIONS=3 MOVERS=12"
+FAILING_DISK = "NODES=3 RESTARTS=1 DISK_FAULTS=1"
+ONE_FIRST_VOTER = f"{FAILING_DISK} {OTHER_AUTHOR} VOTERS=1"
+SIX_NODES = "NODES=6 VOTERS=47 MOVERS=12 PROMPT=47 VERSIONS=3 ORDER=40"
 
 SMALL = [
     Configuration("failover", "2 elections, 1 restart", ""),
@@ -82,6 +90,34 @@ SMALL = [
     without("migration", "SECOND_RENEWAL", ONE_OWNER, "CANDIDATES=5"),
     without("migration", "RULE_4_CLAIM", NO_LOST_WRITE, "CANDIDATES=5"),
     without("migration", "RULE_5_RIVAL", ONE_OWNER, "CANDIDATES=6"),
+    Configuration("voters", "4 nodes, 2 elections, 2 versions", ""),
+    Configuration("voters", "the author is in another shard", OTHER_AUTHOR),
+    Configuration("voters", "3 nodes, 3 elections, 3 versions", SECOND_AUTHOR),
+    Configuration("voters", "a failover makes another shard's primary the author", f"{SECOND_AUTHOR} OTHER=1"),
+    Configuration("voters", "3 versions, a failover, a new epoch of the author", f"{LATE_CHANGES} ORDER=30"),
+    Configuration("voters", "a failing disk, a restart", FAILING_DISK),
+    Configuration("voters", "a failing disk, a restart, one first voter", ONE_FIRST_VOTER),
+    Configuration("voters", "6 nodes, a change ends an election", f"{SIX_NODES} CHANGE_ENDS_ELECTION=1"),
+    Configuration("voters", "6 nodes, an election outlasts two removals", SIX_NODES, ONE_WINNER),
+    reaches("voters", "FAILOVER_BY_NEW_ROLL"),
+    reaches("voters", "CHANGE_BY_SECOND_AUTHOR", SECOND_AUTHOR),
+    reaches("voters", "FAILOVER_AFTER_LOST_ROLL", FAILING_DISK),
+    without("voters", "SAME_ROLL_FOR_VOTES", ONE_OWNER),
+    without("voters", "SAME_ROLL_FOR_CONTACTS", ONE_OWNER, OTHER_AUTHOR),
+    without("voters", "OWN_EPOCH", ONE_WINNER, OTHER_AUTHOR),
+    without("voters", "SAME_VOTERS_FIRST", ONE_OWNER, SECOND_AUTHOR),
+    without("voters", "PRESENT_MAJORITY", ONE_OWNER),
+    without("voters", "NO_OPEN_VOTE", ONE_OWNER, f"{LATE_CHANGES} ELECTIONS=3 ORDER=320"),
+    without("voters", "SAME_RESULTS", ONE_WINNER, OTHER_AUTHOR),
+    without("voters", "ONE_VOTER", ONE_OWNER),
+    without("voters", "PROMISE_AFTER_CHANGE", ONE_OWNER, OTHER_AUTHOR),
+    without("voters", "DISCARDED_CONTACTS", ONE_OWNER, f"{LATE_CHANGES} ORDER=30"),
+    without("voters", "PROMISE_AFTER_RESTART", ONE_OWNER, FAILING_DISK),
+    without("voters", "PROMISE_IN_RENEWALS", ONE_OWNER, FAILING_DISK),
+    without("voters", "SAVED_CONFIRMATION", ONE_OWNER, FAILING_DISK),
+    without("voters", "SAVED_VOTE", ONE_WINNER, FAILING_DISK),
+    without("voters", "SAVED_VERSION", ONE_WINNER, ONE_FIRST_VOTER),
+    without("voters", "ROLL_SHOWN_AGAIN", ONE_OWNER, FAILING_DISK),
     Configuration("dissolution", "1 election", ""),
     without("dissolution", "DISSOLVED_SHARD", NO_DEAD_END),
     without("dissolution", "NO_SLOTS_LEFT", ONE_OWNER),
@@ -147,6 +183,15 @@ LARGE = [
     Configuration("migration", "3 elections in new epochs, 1 restart", "ELECTIONS=3 STALE_EPOCHS=0"),
     Configuration("migration", "2 elections, 2 restarts, 2 writes", "RESTARTS=2 WRITES=2"),
     Configuration("migration", "4 elections of source and target", "ELECTIONS=4 RESTARTS=0 CANDIDATES=5"),
+    Configuration("voters", "2 failovers, a new epoch of the author", f"{LATE_CHANGES} ELECTIONS=3 ORDER=320"),
+    Configuration("voters", "4 nodes, a second author, a second failover", SECOND_FAILOVER),
+    without("voters", "AUTHOR_JOINS_FIRST", ONE_WINNER, SECOND_FAILOVER),
+    Configuration("voters", "5 nodes", f"{OTHER_AUTHOR} NODES=5 VOTERS=15 ORDER=23"),
+    Configuration("voters", "3 elections, 3 versions, a failing disk", f"{FAILING_DISK} ELECTIONS=3 VERSIONS=3"),
+    Configuration("voters", "4 nodes, a failing disk", f"{OTHER_AUTHOR} RESTARTS=1 DISK_FAULTS=1 ORDER=23"),
+    # No search has found a fault without these two rules.
+    Configuration("voters", "candidates confirm", f"{SECOND_AUTHOR} WITHOUT=NO_CANDIDATE"),
+    Configuration("voters", "only the present roll confirms", f"{SECOND_AUTHOR} WITHOUT=NEXT_MAJORITY"),
     Configuration("copies", "3 faults", "FAULTS=3"),
     reaches("copies", "SECOND_FAILOVER"),
     reaches("failover", "FAILOVER_AFTER_RESTART"),
