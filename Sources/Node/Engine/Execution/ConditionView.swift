@@ -35,6 +35,8 @@ struct ConditionView {
 
     /// Whether this node counts as a primary, but may still get changes from its former primary, or have a successor.
     private var isChangingRole = false
+    /// Whether writes are paused because a replica may take over.
+    private var isHandingOver = false
     private var pauses: [Pause] = []
     /// It is not among `pauses`.
     private var gatewayPause: Pause?
@@ -55,6 +57,7 @@ struct ConditionView {
         let isBeingPromoted = conditions.isReplica && conditions.slotMap?.isPrimary == true
         (self.version, primaryVersion) = (version, origin.isPrimary ? version : -1)
         isChangingRole = isBeingPromoted || conditions.pauses[.failover] != nil
+        isHandingOver = isClusterEnabled && (conditions.pauses[.failover] ?? conditions.pauses[.shutdown]) != nil
         (slotMap, publishedSlotMap) = (origin.importMap ?? conditions.slotMap, current.slotMap)
         (monitors, isBroadcasting) = (conditions.monitors, conditions.isBroadcasting)
         agePeriod = conditions.agePeriod
@@ -148,7 +151,7 @@ struct ConditionView {
             return postponement(of: .write, at: now).map { .postpone($0) }
                 ?? .refuse(CommandRefusal(.redirection, redirection))
         }
-        if let refusal = refusal(of: work) { return .refuse(refusal) }
+        if let refusal = refusal(of: work, at: now) { return .refuse(refusal) }
         if session.obstacles.contains(.onlySubscribes), !command.isForSubscribers {
             return .refuse(.notForSubscribers(command))
         }
@@ -182,10 +185,13 @@ struct ConditionView {
     }
 
     /// Returns the error of the second rule of `verdict`.
-    private func refusal(of work: WorkUnit) -> CommandRefusal? {
+    private func refusal(of work: WorkUnit, at now: Int64) -> CommandRefusal? {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
         let reportsDisk = writeRefusal?.isAboutDisk == true && work.command.traits.contains(.reportsDiskFailure)
-        if reportsDisk || work.flags.contains(.write),
+        // In a planned failover, the replicas may leave before this primary hears of its successor. The pause holds the
+        // write until it can be redirected.
+        let awaitsSuccessor = isHandingOver && writeRefusal == .tooFewReplicas && isPaused(at: now)
+        if reportsDisk || work.flags.contains(.write), !awaitsSuccessor,
             let refusal = refusalOfWrites(for: work.session, keepsData: reportsDisk || isMove(work))
         {
             return refusal
