@@ -32,6 +32,8 @@ extension ClusterCore {
         nodes[node].leaseTimes.knowsRivalSince = nil
         guard !mayHaveLostVote(node), hasConfirmedTimeout(node) else { return }
         nodes[node].leaseTimes.contactedAt = max(time, nodes[node].leaseTimes.contactedAt ?? time)
+        // After a stall, the lease may not last until the next tick.
+        if let end = standing.leaseEnd, now < end, end < now + leaseTimeout / 4 { schedule(.lease) }
     }
 
     // MARK: Closing votes

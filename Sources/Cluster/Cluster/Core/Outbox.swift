@@ -20,6 +20,10 @@ package struct DeferredWork: OptionSet, Sendable {
     /// The reply to CLUSTER NODES, SLOTS or SHARDS has changed, although no save or new slot map is needed.
     static let view = Self(rawValue: 1 << 7)
     package static let sharedTable = Self(rawValue: 1 << 8)
+    /// A contact has come for a lease that is about to end.
+    static let lease = Self(rawValue: 1 << 9)
+    /// The roll names other voters, so the votes for this node must not be counted again.
+    static let newVoters = Self(rawValue: 1 << 10)
 
     /// With any of these, the replies to CLUSTER NODES, SLOTS and SHARDS may have changed.
     static let viewChanges: Self = [.save, .durableSave, .slotMap, .view]

@@ -16,12 +16,18 @@ struct Contacts: Sendable {
         askedAt.remove(member)
     }
 
-    /// Sends queries or PINGs if fewer than `needed` voters have a contact from the last half node timeout.
+    /// Sends queries or PINGs if fewer than `needed` voters have a contact that is younger than `age`. By default,
+    /// that is half the node timeout.
     ///
     /// Heartbeats alone are not enough, because a node is not pinged while gossip says that it is alive. The nodes that
     /// answered last are asked first.
-    mutating func request(among voters: [NodeIndex], needed: Int, _ core: inout ClusterCore) {
-        let contactLimit = core.now - core.leaseTimeout / 2
+    mutating func request(
+        among voters: [NodeIndex],
+        needed: Int,
+        within age: Duration? = nil,
+        _ core: inout ClusterCore
+    ) {
+        let contactLimit = core.now - (age ?? core.leaseTimeout / 2)
         // A query without an answer for an eighth of the node timeout does not count any more: another node is asked.
         let queryLimit = core.now - core.leaseTimeout / 8
         let silent = voters.filter {

@@ -15,18 +15,23 @@ extension Lease {
             publish(to: &core.standing)
             // Ask for one spare contact, so that the lease survives when one or two new voters enlarge the majority.
             let asked = voters.filter { !core.mayHaveLostVote($0) }
-            contacts.request(among: asked, needed: min(terms.contactsNeeded + 1, asked.count), &core)
+            let age = Lease.renewalAge(nodeTimeout: terms.nodeTimeout)
+            contacts.request(among: asked, needed: min(terms.contactsNeeded + 1, asked.count), within: age, &core)
         }
         publish(to: &core.standing)
         if end != former.end { core.add(.renewLease(until: end)) }
         if core.holdsLease != former.isHeld || !core.holdsLease { core.schedule(.healthCheck) }
     }
 
+    mutating func renewAtOnce(_ core: inout ClusterCore) {
+        countAgain()
+        renew(&core)
+    }
+
     /// Shortens the lease before any member learns of a lower timeout, because its promise then ends sooner.
     mutating func nodeTimeoutDidChange(formerLeaseTimeout former: Duration, _ core: inout ClusterCore) {
         core.nodeTimeoutDidChange(formerLeaseTimeout: former)
-        countAgain()
-        renew(&core)
+        renewAtOnce(&core)
         core.nameTimeoutToAll()
     }
 

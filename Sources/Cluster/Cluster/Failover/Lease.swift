@@ -46,6 +46,13 @@ struct Lease: Sendable {
         nodeTimeout * (100 - allowedDriftPercent) / (100 + allowedDriftPercent)
     }
 
+    /// The age at which a contact is renewed: half the node timeout, or less if the lease then outlasts a stall of two
+    /// seconds. The renewal itself can take half a second.
+    static func renewalAge(nodeTimeout: Duration) -> Duration {
+        let margin = duration(nodeTimeout: nodeTimeout) - .milliseconds(2500)
+        return margin >= nodeTimeout / 8 ? min(margin, nodeTimeout / 2) : nodeTimeout / 2
+    }
+
     /// Whether the lease lets this node serve clients.
     func isHeld(at now: Instant) -> Bool { end.map { now < $0 } ?? true }
 

@@ -105,6 +105,7 @@ public struct ClusterState: Sendable {
         if core.outbox.isDue(.election) || core.outbox.isDue(.slotMap) && failover.awaitsOtherShards {
             failover.advanceElection(&lease, handOver.offers, &core)
         }
+        if core.outbox.isDue(.lease) { lease.renewAtOnce(&core) }
         if core.outbox.isDue(.slotMap) { core.schedule(.handOver) }
         while core.outbox.isDue(.handOver) { handOver.advance(&lease, &core) }
         if core.outbox.isDue(.viewChanges) {
