@@ -63,12 +63,6 @@
 #define DISK_FAULTS 0
 #endif
 
-/* With this switch, a candidate gives up when it gets other voters. Without it, the candidate counts its earlier votes
- * by the new roll. Among six nodes, the loser of an epoch can then win it after two voters were removed. */
-#ifndef CHANGE_ENDS_ELECTION
-#define CHANGE_ENDS_ELECTION 0
-#endif
-
 /* WITHOUT removes one rule. */
 #define SAME_ROLL_FOR_VOTES 1    /* A voter gives no vote to a node with an older roll. */
 #define SAME_ROLL_FOR_CONTACTS 2 /* A voter gives no contact to a node with an older roll. */
@@ -89,6 +83,7 @@
 #define ROLL_SHOWN_AGAIN 17      /* A roll that a node has shown does not count after its restart. */
 #define PROMISE_IN_RENEWALS 18   /* A restarted node also waits if it knows of no rival of a renewing primary. */
 #define AUTHOR_JOINS_FIRST 19    /* An author that is no voter adds itself before any other change. */
+#define CHANGE_ENDS_ELECTION 20  /* A candidate that gets other voters gives up, and does not count its votes again. */
 #ifndef WITHOUT
 #define WITHOUT 0
 #endif
@@ -290,7 +285,7 @@ inline win(n) {
 inline adopt(n) {
     if
     :: listOf(adopted) != voters(n) ->
-#if CHANGE_ENDS_ELECTION
+#if uses(CHANGE_ENDS_ELECTION)
         giveUp(n);
 #endif
         if

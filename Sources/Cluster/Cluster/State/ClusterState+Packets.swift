@@ -138,6 +138,10 @@ extension ClusterState {
         if core.nodes[index].bytesReceived == nil || core.nodes[index].presence.run != header.membership?.run {
             core.schedule(.view)
         }
+        // A member whose disk has failed may restart with an older roll than it has shown.
+        if let run = core.nodes[index].presence.run, run != header.membership?.run {
+            core.nodes[index].reported.rollMessage = nil
+        }
         core.nodes[index].bytesReceived = core.now
         core.nodes[index].presence.adopt(header.membership, at: core.now)
         if core.nodes[index].isReplaced { core.schedule(.save) }

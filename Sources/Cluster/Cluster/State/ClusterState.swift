@@ -101,6 +101,10 @@ public struct ClusterState: Sendable {
     /// Appends the effects of all events since the last call, in the order in which they must be carried out.
     public mutating func settle(at now: Instant, into effects: inout [ClusterEffect]) {
         core.now = now
+        if core.outbox.isDue(.newVoters) {
+            failover.withdrawCandidacy(&core)
+            if core.standing.isRenewing { handOver.giveUpRenewal(&core) }
+        }
         // If another shard has just elected its primary, this one may be next.
         if core.outbox.isDue(.election) || core.outbox.isDue(.slotMap) && failover.awaitsOtherShards {
             failover.advanceElection(&lease, handOver.offers, &core)

@@ -57,6 +57,7 @@ enum RollExchange {
             core.log(.notice, roll.namesVoters ? news : "The primaries are the voters now")
             // Former voters may have promised leases that this node does not know of.
             core.epochs.votesSince = core.now
+            core.schedule(.newVoters)
             // New voters may have answered this node before they knew of its successor.
             if !core.holdsLease { for index in core.nodes.indices { core.nodes[index].leaseTimes.contactedAt = nil } }
         }

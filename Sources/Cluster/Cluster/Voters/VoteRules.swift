@@ -55,6 +55,7 @@ enum VoteRules {
 
     /// Whether another node of the candidate's shard may hold a lease that rests on this node.
     static func hasPromisedLease(against candidate: NodeIndex, _ terms: ElectionTerms, _ core: ClusterCore) -> Bool {
+        if mayHaveForgottenSuccessor(in: terms.shard, core), terms.reason != .force { return true }
         var holders = rivals(of: candidate, terms, core)
         if terms.waitsForLeaseOfPrimary, core.configuration.hasLeases, let primary = core.nodes[candidate].replicaOf {
             holders.append(primary)
@@ -63,6 +64,17 @@ enum VoteRules {
         return holders.contains {
             core.now - max(core.nodes[$0].leaseTimes.backedAt ?? core.epochs.votesSince, core.epochs.votesSince)
                 <= core.promiseDuration(to: $0)
+        }
+    }
+
+    /// With a failing disk, this node may have given a contact to a new primary whose claim it has lost in its restart.
+    /// Any packet of that primary would show the claim again.
+    private static func mayHaveForgottenSuccessor(in shard: ShardID, _ core: ClusterCore) -> Bool {
+        guard core.standing.hasRestarted, core.configuration.hasLeases else { return false }
+        return core.nodes.indices.contains { index in
+            let node = core.nodes[index]
+            return index != .myself && node.shard == shard && node.isReplica && node.bytesReceived == nil
+                && core.now - core.myself.createdAt <= core.promiseDuration(to: index)
         }
     }
 }
