@@ -17,6 +17,7 @@ public struct GatewaySettings: Equatable, Sendable {
     public var view = View.cluster
     public var runs = Runs.auto
     public var copyByteLimit = 16 << 20
+    public var drainSeconds = 5
 
     public init() {}
 }
@@ -29,6 +30,8 @@ extension Directive {
             .meaning("The same for clients that use TLS; 0 turns it off."),
         Directive("gateway-timeout", \.gateway.timeoutMilliseconds, .integer(0...Int(Int32.max)))
             .meaning("The milliseconds for which a command on the gateway waits for a primary."),
+        Directive("gateway-drain-timeout", \.gateway.drainSeconds, .integer(0...3600))
+            .meaning("The seconds that the clients of the gateway get to leave a node that shuts down or is drained."),
         Directive("gateway-consistency", \.gateway.consistency, .choice)
             .meaning(
                 "Whether the gateway keeps the order of all commands, or splits MGET, MSET and DEL as proxies do."

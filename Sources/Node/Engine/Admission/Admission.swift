@@ -84,6 +84,15 @@ struct Admission {
             }
     }
 
+    /// Whether a client beyond `maxclients` may run a command for which it has the rights.
+    func admitsOnSparePlace(_ command: Command, _ session: Session) -> Bool {
+        if command.flags.contains(.admin) { session.hasAdministered = true }
+        let isAboutNode =
+            !command.flags.isDisjoint(with: [.noAuth, .stale])
+            && command.flags.isDisjoint(with: [.write, .readonly, .mayReplicate, .pubsub, .runsScript])
+        return isAboutNode || session.hasAdministered
+    }
+
     // MARK: Refusals
 
     private func sessionRefusal(of command: Command, _ session: Session) -> CommandRefusal? {

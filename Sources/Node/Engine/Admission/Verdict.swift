@@ -65,6 +65,10 @@ extension CommandRefusal {
         "TRYAGAIN Another command is using keys that the script has not declared"
     )
 
+    package static func tooManyClients(isClusterEnabled: Bool) -> Self {
+        Self(.wrongContext, "ERR max number of clients \(isClusterEnabled ? "+ cluster connections " : "")reached")
+    }
+
     /// The refusal for a subscriber with RESP2.
     static func notForSubscribers(_ command: Command) -> Self {
         // The refusal of EXEC is a part of another error.

@@ -39,6 +39,11 @@ extension Executor {
         case .postpone(let reason): return .postponed(reason)
         case .refuse(let refusal): return refuse(command, session, refusal.text)
         }
+        if session.obstacles.contains(.onSparePlace), !admission.admitsOnSparePlace(command, session) {
+            _ = refuse(command, session, CommandRefusal.tooManyClients(isClusterEnabled: core.isClusterEnabled).text)
+            host.noteRefusedConnection()
+            return .closes
+        }
 
         let isQueued = work.isQueued
         // The node that runs the transaction makes the other checks at EXEC.

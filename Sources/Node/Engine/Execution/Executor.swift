@@ -75,6 +75,8 @@ public protocol ExecutorHost: AnyObject {
     func giveUpImports() -> Bool
     /// Writes a line to the log.
     func log(_ text: String, isWarning: Bool)
+    /// A client on a spare place is closed for its command.
+    func noteRefusedConnection()
     /// - Parameter level: from 0 for debug to 3 for warning.
     func logForScript(_ text: String, level: Int)
     /// Does a limited turn of the event loop (`Executor+Stalls`).
@@ -523,6 +525,7 @@ private final class NoHost: ExecutorHost, Sendable {
     func publishOnBus(_ publication: Publication, sharded: Bool) {}
     func startThread(_ body: @escaping @Sendable () -> Void) { body() }
     func log(_ text: String, isWarning: Bool) {}
+    func noteRefusedConnection() {}
     func logForScript(_ text: String, level: Int) {}
     func willFlush(_ database: Int) {}
     func willFlushAll() {}

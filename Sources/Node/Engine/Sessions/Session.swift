@@ -66,6 +66,8 @@ open class Session {
     public internal(set) final var isSubscriber = false
     /// Whether the client must not be closed for its memory (CLIENT NO-EVICT).
     public final var isNoEvict = false { didSet { profileDidChange() } }
+    /// Whether the client has run an administrative command on a spare place.
+    package internal(set) final var hasAdministered = false
     /// The options of CLIENT TRACKING; nil if it is off.
     public final var tracking: Tracking? {
         didSet {
@@ -150,6 +152,8 @@ open class Session {
         package static let reportsAges = Obstacles(rawValue: 1 << 21)
         /// The commands have run before, so their hits and misses do not count.
         package static let repeatsReads = Obstacles(rawValue: 1 << 22)
+        /// The client has connected beyond `maxclients`, and may only log in, look at the node and administer it.
+        package static let onSparePlace = Obstacles(rawValue: 1 << 31)
 
         // The following obstacles apply to all clients of a worker.
 

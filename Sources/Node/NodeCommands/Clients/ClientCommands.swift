@@ -13,7 +13,7 @@ internal import Synchronization
 enum ClientCommands {
     static let all = [client]
 
-    static let client = Command(
+    static let client: Command = Command(
         "client",
         "A container for commands about client connections.",
         traits: .keepsCaching,
@@ -23,7 +23,7 @@ enum ClientCommands {
         helpCategories: ["connection"],
         subcommands: [
             id, info, list, kill, setName, getName, setInfo, noEvict, noTouch, replies, pause, unpause, unblock,
-            importSource, capabilities,
+            importSource, capabilities, maintenanceNotifications,
         ] + trackingCommands
     )
 
@@ -149,6 +149,34 @@ enum ClientCommands {
     ) { call throws(CommandError) in
         call.session.isNoTouch = try isOn(call.arguments[2])
         call.notesAccess = !call.session.isNoTouch
+        call.reply.ok()
+    }
+
+    static let maintenanceNotifications = Command(
+        "client|maint_notifications",
+        "Sets whether this connection to the gateway gets the push MOVING before its node shuts down or is drained.",
+        arity: .atLeast(3),
+        flags: ordinary,
+        group: .connection,
+        since: "8.2.0",
+        scope: .nothing,
+        syntax: "enabled(ON | OFF) [MOVING-ENDPOINT-TYPE <type>]"
+    ) { call throws(CommandError) in
+        let arguments = call.arguments
+        // Clients try this command when they connect. On other ports, they get the answer of a server that lacks it.
+        guard call.executor.isRouted else { return Call.refuseSubcommand(in: arguments, of: client, call.reply) }
+        let isWanted = try isOn(arguments[2])
+        if arguments.count > 3 {
+            let types = ["internal-ip", "internal-fqdn", "external-ip", "external-fqdn", "none"]
+            guard arguments.count == 5, arguments[3].text.lowercased() == "moving-endpoint-type",
+                types.contains(arguments[4].text.lowercased())
+            else { throw .syntax }
+        }
+        guard !isWanted || call.session.version == 3 else { throw .text("ERR Maintenance notifications need RESP3") }
+        guard let connection = call.client, !call.session.isRemote else {
+            throw .text("ERR CLIENT MAINT_NOTIFICATIONS cannot be used in a transaction")
+        }
+        call.worker.setMaintenanceNotifications(isWanted, for: connection)
         call.reply.ok()
     }
 

@@ -57,6 +57,10 @@ package final class Client: Session {
     var censusEntry = ClientCensus.Entry()
     /// Whether `enable-debug-command` allows DEBUG to the client. Updated when the configuration changes.
     var isDebugger = false
+    /// Whether the connection counts towards `maxclients`. One on a spare place does not.
+    var hasPlace = true
+    /// Whether the client wants MOVING before its gateway closes (CLIENT MAINT_NOTIFICATIONS).
+    var wantsMaintenanceNotifications = false
 
     var lastInteraction: Int64
     var receivedByteCount: Int64 = 0
@@ -161,6 +165,15 @@ package final class Client: Session {
 
     /// Whether a forwarded command waits for keys or replicas.
     private var waitsElsewhere: Bool { if case .gateway(let forwarder) = role { forwarder.isBlocked } else { false } }
+
+    /// Whether the client is in a blocking command, such as BLPOP.
+    var waitsForData: Bool {
+        switch suspension {
+        case .keys: true
+        case .forwarded: waitsElsewhere
+        default: false
+        }
+    }
 
     /// Whether the client waits in WAIT, WAITAOF or SHUTDOWN.
     var waitsForConfirmation: Bool {

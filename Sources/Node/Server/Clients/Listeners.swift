@@ -101,14 +101,16 @@ final class Listeners: Sendable {
         }
     }
 
-    func close(keepingUnixSocket: Bool = false) {
+    func close(keepingUnixSocket: Bool = false) { close { !keepingUnixSocket || $0 != .unix } }
+
+    func close(where isUnwanted: (Kind) -> Bool) {
         listeners.withLock { listeners in
-            for listener in listeners where !(keepingUnixSocket && listener.kind == .unix) {
+            for listener in listeners where isUnwanted(listener.kind) {
                 poller.unwatch(listener.file)
                 Glibc.close(listener.file)
                 listener.path.map(Files.remove)
             }
-            listeners.removeAll { !(keepingUnixSocket && $0.kind == .unix) }
+            listeners.removeAll { isUnwanted($0.kind) }
         }
     }
 }

@@ -17,7 +17,7 @@ extension Node {
     /// Whether the node serves clients and has taken its place, so that the next node may be stopped. Thread: any.
     package var isReady: Bool {
         let conditions = core.conditions.current
-        guard workersRespond, !conditions.isLoading else { return false }
+        guard workersRespond, !conditions.isLoading, !isLeaving else { return false }
         // A replica writes its append-only file anew after a full synchronization, and cannot be stopped meanwhile.
         guard storage.appendOnlyFile.status.withLock({ !$0.isOn || $0.hasBase }) else { return false }
         guard !conditions.isReplica || replication.status.isUpToDate else { return false }

@@ -54,10 +54,13 @@ extension Node {
 
     /// The number of descriptors that are reserved in addition to those for clients.
     static let reservedFiles = 32
+    /// Further ones for the spare places and the links between nodes, if the system grants them.
+    private static let spareFiles = 4096
 
     /// Asks the host for enough open files. Returns false if the limit stays too low.
     package func raiseFileLimit(for clients: Int) -> Bool {
-        if mostClients < clients { host.raiseFileLimit(to: clients + Self.reservedFiles) }
+        let wanted = clients + Self.spareFiles
+        if mostClients < wanted { host.raiseFileLimit(to: wanted + Self.reservedFiles) }
         return mostClients >= clients
     }
 
@@ -73,6 +76,8 @@ extension Node {
 extension Configuration {
     /// The port on which the cluster bus listens; 0 if it would be above 65535.
     var busPort: Int { Int(ClusterConfiguration(self).listeningBusPort) }
+
+    var hasGatewayPort: Bool { gateway.port != 0 || tls.gatewayPort != 0 }
 
     /// The TCP ports on which the node listens for clients.
     var clientPorts: [(port: Int, kind: Listeners.Kind)] {

@@ -19,7 +19,7 @@ package struct PlannedShutdown: Sendable {
     let id = UInt64.random(in: .min ... .max)
     let options: ShutdownOptions
     /// When the shutdown stops waiting for replicas, in steady milliseconds.
-    package let deadline: Int64
+    package fileprivate(set) var deadline: Int64
     /// The clients that have sent SHUTDOWN. They get a reply only if the node goes on.
     var clients: [Ticket]
     /// Whether the shutdown has asked a replica to take over, or is ending, and cannot be aborted any more.
@@ -53,12 +53,15 @@ extension Node {
     /// Deletes the files that are being written, before the process exits without a shutdown.
     package func removeIncompleteFiles() { storage.incompleteFiles.remove() }
 
-    /// Begins a shutdown. Without NOW, it first pauses writes until the replicas have all changes, for at most
-    /// `shutdown-timeout`. All partitions must be locked, so that no command is interrupted.
+    /// Begins a shutdown. Without NOW, the clients of the gateway leave first. All partitions must be locked, so that no command is interrupted.
     package func shutDown(_ options: ShutdownOptions, for client: Ticket?, _ executor: Executor) {
         guard !lifecycle.hasEnded else { return }
-        let timeout = options.contains(.now) ? 0 : Int64(executor.worker.configuration.shutdownTimeoutSeconds) * 1000
-        let new = PlannedShutdown(options: options, deadline: executor.now + timeout, clients: [])
+        let configuration = executor.worker.configuration
+        let new = PlannedShutdown(
+            options: options,
+            deadline: executor.now + timeout(options, configuration),
+            clients: []
+        )
         let hasBegun = shutdown.withLock { shutdown in
             defer {
                 shutdown = shutdown ?? new
@@ -68,14 +71,38 @@ extension Node {
         }
         guard !hasBegun else { return }
         log.warning("User requested shutdown...")
+        // A node that will have to go on keeps its clients.
+        guard configuration.hasGatewayPort, !options.contains(.now), !isUnsafe(options),
+            options.contains(.force) || canSave(options, configuration)
+        else { return pauseWrites(new, executor) }
+        let end = beginGatewayDrain(for: .shutdown, configuration)
+        wait(new, until: end, for: { $0.isGatewayDrained }, executor) { $0.pauseWrites(new, $1) }
+    }
+
+    private func timeout(_ options: ShutdownOptions, _ configuration: Configuration) -> Int64 {
+        options.contains(.now) ? 0 : Int64(configuration.shutdownTimeoutSeconds) * 1000
+    }
+
+    /// Whether SAFE forbids the shutdown.
+    private func isUnsafe(_ options: ShutdownOptions) -> Bool {
+        options.contains(.safe) && !options.contains(.force) && replication.primary == nil
+            && core.conditions.current.slotMap?.hasSlots == true
+    }
+
+    /// Without NOW, pauses writes until the replicas have all changes, for at most `shutdown-timeout`. All partitions must
+    /// be locked.
+    private func pauseWrites(_ plan: PlannedShutdown, _ executor: Executor) {
+        var plan = plan
+        plan.deadline = executor.now + timeout(plan.options, executor.worker.configuration)
+        shutdown.withLock { [deadline = plan.deadline] in $0?.deadline = deadline }
         archiver.logConfirmation()
-        let waits = timeout > 0 && !areReplicasCurrent
+        let waits = plan.deadline > executor.now && !areReplicasCurrent
         // A failover needs the pause, too: the successor must have the last change.
-        guard waits || options.contains(.failover) else { return finish(new, executor) }
+        guard waits || plan.options.contains(.failover) else { return finish(plan, executor) }
         if waits { log.notice("Waiting for replicas before shutting down.") }
         executor.pause(.write, until: .max, for: .shutdown)
         executor.learnConditions()
-        waitForReplicas(new, executor)
+        waitForReplicas(plan, executor)
     }
 
     /// Ends the node while a slow script runs. Its changes were not recorded, so the files have none of them.
@@ -155,9 +182,7 @@ extension Node {
         executor.worker.sendAllWaitingReplies()
         reportReplicas(now: executor.now)
         let (options, configuration) = (plan.options, executor.worker.configuration)
-        if options.contains(.safe), !options.contains(.force), replication.primary == nil,
-            core.conditions.current.slotMap?.hasSlots == true
-        {
+        if isUnsafe(options) {
             log.warning("This is a voting primary. Shutting down may cause the cluster to go down. Can't exit.")
             return cancelShutdown()
         }
@@ -243,7 +268,7 @@ extension Node {
         archiver.finish()
         coldStorage.removeFile()
         storage.incompleteFiles.remove()
-        nodesFile?.sync()
+        nodesFile?.sync(withinSeconds: 5)
         listeners.close()
         lifecycle.end()
     }
@@ -309,6 +334,7 @@ extension Node {
             return shutdown?.clients ?? []
         }
         storage.confirmationWaits.remove(Self.shutdownWait)
+        endGatewayDrain(for: .shutdown)
         shutdownRetry.withLock { $0.noteFailure(at: Clock.steadyMilliseconds()) }
         isShutdownRequested.store(false, ordering: .relaxed)
         core.endPause(for: .shutdown)

@@ -78,6 +78,7 @@ package final class Node: @unchecked Sendable {
     /// Whether the host has asked for a shutdown.
     let isShutdownRequested = Atomic<Bool>(false)
     let shutdownRetry = Mutex(ShutdownRetry())
+    let gatewayDrain = Mutex(GatewayDrain())
     /// The shutdown that has begun; nil if there is none.
     package let shutdown = Mutex<PlannedShutdown?>(nil)
     /// The highest used memory that a `MemoryReport` has seen.
@@ -200,22 +201,23 @@ package final class Node: @unchecked Sendable {
     /// The number of the worker that gets the next client.
     func nextWorker() -> Int { lastWorker.wrappingAdd(1, ordering: .relaxed).newValue % workers.count }
 
-    /// Returns the error for a new connection that is refused. Returns nil if it is accepted, and counts it.
+    /// Returns the error for a new connection that `protected-mode` keeps out.
     func refusal(of peer: SocketAddress, isUnixSocket: Bool, _ configuration: Configuration) -> String? {
-        if !isUnixSocket, isProtected(from: peer, configuration) {
-            return """
-                -DENIED Apus runs in protected mode: no password is set for the default user, and so only connections \
-                from this machine itself are taken. To accept others, set a password (requirepass), or switch the mode \
-                off from this machine with 'CONFIG SET protected-mode no'.\r\n
-                """
-        }
+        guard !isUnixSocket, isProtected(from: peer, configuration) else { return nil }
+        return """
+            DENIED Apus runs in protected mode: no password is set for the default user, and so only connections from \
+            this machine itself are taken. To accept others, set a password (requirepass), or switch the mode off from \
+            this machine with 'CONFIG SET protected-mode no'.
+            """
+    }
+
+    /// Counts a new connection. Returns false if `maxclients` is used up.
+    func takePlace(for peer: SocketAddress, _ configuration: Configuration) -> Bool {
         guard clientCount.add(1, ordering: .relaxed).newValue <= configuration.clientLimit(for: peer.host) else {
             clientCount.subtract(1, ordering: .relaxed)
-            return core.isClusterEnabled
-                ? "-ERR max number of clients + cluster connections reached\r\n"
-                : "-ERR max number of clients reached\r\n"
+            return false
         }
-        return nil
+        return true
     }
 
     /// Whether `protected-mode` keeps a peer out.

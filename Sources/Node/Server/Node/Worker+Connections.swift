@@ -44,7 +44,8 @@ extension Worker {
     private func distribute(_ file: Int32, _ kind: Listeners.Kind) {
         let target = node.nextWorker()
         if kind.isEncrypted {
-            let room = configuration.maxClients - node.connectedClientCount
+            let spare = kind.isOfGateway ? 0 : SparePlaces.count.strangers
+            let room = max(0, configuration.maxClients - node.connectedClientCount) + spare
             node.encryption.secureClient(file, of: target, room: room) { [core] transport in
                 core.post(.performWithoutKeys { $0.worker.adopt(transport, kind) }, to: target)
             }
@@ -68,15 +69,20 @@ extension Worker {
             return
         }
         let obstacle = kind.isOfGateway ? core.conditions.current.slotMap.flatMap(Gateway.refusal) : nil
-        if let refusal = obstacle.map({ "-\($0)\r\n" })
-            ?? node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration)
-        {
+        let refusal = obstacle ?? node.refusal(of: peer, isUnixSocket: isUnixSocket, configuration)
+        let hasPlace = refusal == nil && node.takePlace(for: peer, configuration)
+        if let refusal = refusal ?? (hasPlace || !kind.isOfGateway ? nil : tooManyClientsText) {
             traffic.noteRefused()
-            transport.offer(refusal)
+            transport.offer("-\(refusal)\r\n")
             return transport.close()
         }
         if !isUnixSocket, peer.isLoopback { Socket.expectNoCongestion(file) }
-        guard let client = add(transport, peer: peer, local: local, isUnixSocket: isUnixSocket) else { return }
+        guard let client = add(transport, peer: peer, local: local, isUnixSocket: isUnixSocket, hasPlace: hasPlace)
+        else { return }
+        if !hasPlace {
+            sparePlaces.add(client)
+            clearSparePlaces()
+        }
         if kind.isOfGateway { enterGateway(client) }
         if let tls = transport.tls {
             authenticate(client, byCertificateOf: tls)
@@ -86,6 +92,21 @@ extension Worker {
         }
         noteMemory(of: client)
     }
+
+    private var tooManyClientsText: String {
+        CommandRefusal.tooManyClients(isClusterEnabled: core.isClusterEnabled).text
+    }
+
+    /// Refuses the connections that have lost their spare places.
+    func clearSparePlaces() {
+        for client in sparePlaces.takeSurplus(at: executor.now) {
+            traffic.noteRefused()
+            if !client.hasOutput, !client.awaitsReply { client.transport.offer("-\(tooManyClientsText)\r\n") }
+            kill(client)
+        }
+    }
+
+    package func noteRefusedConnection() { traffic.noteRefused() }
 
     /// Takes over a connection of the program around the node. The rules for strangers do not apply to it.
     ///
@@ -105,13 +126,16 @@ extension Worker {
         _ = add(transport, peer: peer, local: local, isUnixSocket: false, view: view)
     }
 
-    /// Returns the new client, which the node has counted already; nil if the poller refuses it.
+    /// Returns the new client; nil if the poller refuses it.
+    ///
+    /// - Parameter hasPlace: whether the node has counted it towards `maxclients`.
     private func add(
         _ transport: Transport,
         peer: SocketAddress,
         local: SocketAddress,
         isUnixSocket: Bool,
-        view: ClientView? = nil
+        view: ClientView? = nil,
+        hasPlace: Bool = true
     ) -> Client? {
         let client = Client(
             id: node.nextClientID(),
@@ -124,12 +148,13 @@ extension Worker {
             now: executor.now,
             isAuthenticated: false
         )
+        client.hasPlace = hasPlace
         resetUser(of: client)
         client.isDebugger = configuration.debugCommandPermission.allows(isLocal: client.isLocal)
         traffic.noteAccepted()
         guard poller.watch(transport.file, token: client.token) else {
             Glibc.close(transport.file)
-            node.clientDidClose()
+            if hasPlace { node.clientDidClose() }
             return nil
         }
         clients.add(client)
@@ -374,7 +399,7 @@ extension Worker {
         } else {
             client.transport.close()
         }
-        node.clientDidClose()
+        if client.hasPlace { node.clientDidClose() }
     }
 
     // MARK: Monitors

@@ -64,6 +64,8 @@ extension Worker {
         checkHeldReplies()
         executor.endAbandonedWaits()
         gateway?.tick()
+        if !sparePlaces.isEmpty { clearSparePlaces() }
+        if isDrainingGateway { continueGatewayDrain() }
         executor.writableReplica.expireLocalKeys()
         executor.sweepScripts()
         if executor.settings.hasColdValues { executor.cooler.tick() }

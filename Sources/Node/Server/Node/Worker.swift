@@ -29,6 +29,8 @@ package final class Worker: @unchecked Sendable {
     var agenda = Agenda()
     package var clients = ClientTable()
     var acceptor = Acceptor()
+    var sparePlaces = SparePlaces()
+    var isDrainingGateway = false
     var replyGate = ReplyGate()
     var pushBatch = PushBatch()
     package var primaryFeed = PrimaryFeed()

@@ -65,6 +65,8 @@ final class PrimaryLink: Sendable {
     /// Whether the other node is a replica that must first become a primary (FAILOVER).
     private let asksForPromotion: Bool
     private let isStopped = Atomic<Bool>(false)
+    /// Whether the last attempt was refused because of `maxclients`.
+    private let isPrimaryFull = Atomic(false)
     /// Whether a worker has the connection.
     private let isHandedOver = Atomic<Bool>(false)
     /// Signalled when the link is stopped, or when a worker gives up the connection.
@@ -127,7 +129,7 @@ final class PrimaryLink: Sendable {
                 guard isCurrent else { return }
                 log.warning("Replication: \(error.replicationText)")
                 replication.changeStatus(self) { $0.phase = .connect }
-                sleep(milliseconds: 1000)
+                sleep(milliseconds: isPrimaryFull.load(ordering: .relaxed) ? 100 : 1000)
             }
         }
     }
@@ -195,8 +197,10 @@ final class PrimaryLink: Sendable {
     }
 
     private func introduce(on connection: BlockingLink, _ configuration: Configuration) throws(LinkError) {
-        let greeting = try connection.ask(["PING"])
+        // A full Apus takes PING for the command of an application, but has a spare place for REPLCONF.
+        let greeting = isPrimaryFull.exchange(false, ordering: .relaxed) ? "+PONG" : try connection.ask(["PING"])
         guard greeting == "+PONG" || ErrorKind(greeting) == .noPassword || ErrorKind(greeting) == .noPermission else {
+            isPrimaryFull.store(greeting.hasPrefix("-ERR max number of clients"), ordering: .relaxed)
             throw .refused(greeting)
         }
         if let authentication = configuration.authentication {

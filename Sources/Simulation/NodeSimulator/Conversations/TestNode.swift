@@ -52,6 +52,7 @@ public final class TestNode {
         func publishOnBus(_ publication: Publication, sharded: Bool) {}
         func startThread(_ body: @escaping @Sendable () -> Void) { threads.append(body) }
         func log(_ text: String, isWarning: Bool) {}
+        func noteRefusedConnection() {}
         func logForScript(_ text: String, level: Int) {}
 
         var whileStalled: () -> Void = {}
