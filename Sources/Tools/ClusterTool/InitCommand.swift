@@ -155,6 +155,10 @@ struct Init: ParsableCommand {
             \(try line("cluster-seeds", addresses))
             \(try line("cluster-secret-file", ["\(folder)/cluster-secret"]))
             shutdown-on-sigterm failover
+            # A dead primary is replaced after three seconds. With two or more replicas, all nodes vote, so that the
+            # cluster outlasts two dead primaries.
+            cluster-node-timeout 3000
+            cluster-voters \(replicas >= 2 ? "all" : "primaries")
             # A shard that is down does not stop the others.
             cluster-require-full-coverage no
 

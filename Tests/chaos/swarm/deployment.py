@@ -141,6 +141,8 @@ class Deployment:
             # No run lasts until the autopilot would balance, so the cluster must not wait for that.
             "cluster-autopilot-balance-after": 0,
         }
+        if not draw.is_in_lockstep:
+            directives["cluster-node-timeout"] = 15_000  # See `Site.form`.
         queues = QUEUE_DATABASES if Feature.PLACEMENT in draw else ""
         directives |= {"single-shard-databases": queues, "noeviction-databases": queues}
         if Feature.ARCHIVE in draw:
