@@ -26,6 +26,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} refuses or holds back commands ({{ $labels.kind }}). Run apus cluster check."
+      - alert: ApusSickNode
+        expr: apus_finding{job="apus", kind=~"sick-disk|stalling-process"}
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a sick disk or stalls ({{ $labels.kind }}). Run apus cluster check."
       - alert: ApusSlowCommands
         # More than 1 % of the calls take over 16 ms.
         expr: >-

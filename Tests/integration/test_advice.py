@@ -16,6 +16,7 @@ from archives import apus
 from gateways import HOLDING_TRIES, Repeater, gets_intent, multi
 from nodes import APUS, free_port, preloading
 from recommended import Recommended
+from sickness import sick_disk, stalling, with_sick_disks
 from standbys import catch_up
 from wire import Wire, command, wait_for, wait_for_value
 
@@ -142,6 +143,19 @@ def test_a_repaired_disk_is_used_again(shop, kind, rule):
     shop.remedy(kind)
     (node.folder / "dump.rdb").rmdir()
     shop.mend(kind)
+
+
+@covers("sick-disk", "stalling-process")
+@pytest.mark.parametrize("kind", ["sick-disk", "stalling-process"])
+def test_a_sick_primary_gives_its_role_away_at_a_command(start, tmp_path, kind):
+    shop = Shop(with_sick_disks(start, tmp_path), tmp_path, 2, "--cluster-autopilot-replace-sick", "no")
+    primary, *replicas = shop.shard("b")
+
+    with sick_disk(primary, "hang") if kind == "sick-disk" else stalling(primary, 0.4):
+        paste(shop.remedy(kind, "fit replica", at=replicas[0]))
+        wait_for(lambda: any(shop.call(node, "ROLE")[0] == b"master" for node in replicas), 30, 0.2)
+
+    shop.lacks(kind)
 
 
 @covers("slow-script")

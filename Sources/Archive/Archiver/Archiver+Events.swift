@@ -36,7 +36,9 @@ extension Archiver {
 
     /// Returns false if the system refuses a thread.
     func startThreads(_ spool: Spool, _ site: SpoolSite) -> Bool {
-        syncThread.start(storage.lifecycle) { [self] in runRound(isRequested: $0) }
+        syncThread.start(storage.lifecycle) { [self] isRequested in
+            storage.lifecycle.diskWaits.during(.spool) { runRound(isRequested: isRequested) }
+        }
             && lanes.start(storage.lifecycle) { [self] in send($0.run(at: site)) }
             && storage.lifecycle.start("archive-spool", interrupt: spoolAlarm.ring) { [self] in
                 runSpool(spool, site)
@@ -119,7 +121,9 @@ extension Archiver {
     }
 
     /// Moves the new log into the spool.
-    func spoolLog() {
+    func spoolLog() { storage.lifecycle.diskWaits.during(.spool, fillSpool) }
+
+    private func fillSpool() {
         spooler.withLock { spooler in
             isSpooling.store(true, ordering: .relaxed)
             defer { isSpooling.store(false, ordering: .relaxed) }
@@ -140,6 +144,7 @@ extension Archiver {
                 spooler?.advance(to: time, wallTime: clock.wallTime(at: time))
             }
             spooler?.sealIfDue(isUrgent: taken.wantsUpload || present.mustSeal)
+            isSpoolFailing.store(spooler?.hasDiskError == true, ordering: .relaxed)
         }
     }
 }

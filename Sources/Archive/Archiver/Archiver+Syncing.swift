@@ -24,7 +24,9 @@ extension Archiver {
 
     /// See `ChangeMarker.sync`.
     func syncLog(_ wait: ArchiveWait) {
-        guard wait == .bounded else { return parts.withLock { $0.spool }?.syncLog() ?? () }
+        guard wait == .bounded else {
+            return parts.withLock { $0.spool }.map { storage.lifecycle.diskWaits.during(.spool, $0.syncLog) } ?? ()
+        }
         let deadline = Clock.steadyMilliseconds() + SyncThread.patienceMilliseconds
         let isLate = !requestRound { syncThread.isOverdue || Clock.steadyMilliseconds() >= deadline }
         guard parts.withLock({ exchange(&$0.isSyncLate, with: isLate) }) != isLate else { return }

@@ -61,6 +61,7 @@ package final class Archiver: Sendable {
     let spooler = Mutex<Spooler?>(nil)
     /// Whether a thread holds `spooler` in `spoolLog`.
     let isSpooling = Atomic(false)
+    let isSpoolFailing = Atomic(false)
     let spoolAlarm = Alarm()
     /// Whether the thread of the spool may sleep long, because the log has not grown lately.
     let isSpoolResting = Atomic(false)
@@ -340,6 +341,9 @@ package final class Archiver: Sendable {
         }
         return status
     }
+
+    /// Whether the spool loses log because its disk has failed.
+    package var hasSpoolError: Bool { isSpoolFailing.load(ordering: .relaxed) && parts.withLock { $0.marker != nil } }
 
     /// See `ArchiveStatus.isPending`. It is much cheaper than the whole status.
     package var isPending: Bool {

@@ -44,6 +44,8 @@ struct Spooler {
     /// Why the log is being dropped; nil while it is kept.
     private var loss: String? { didSet { recentLoss = loss ?? recentLoss } }
     private var recentLoss: String?
+    /// Whether the disk has caused the present `loss`.
+    private(set) var hasDiskError = false
     private let spool: Spool
     private var segment: Segment?
     /// Whether the position has a lineage that its file lacks.
@@ -107,8 +109,10 @@ struct Spooler {
             let notes = exchange(&pendingNotes, with: [])
             segment?.notes.insert(contentsOf: notes, at: 0)
             lose("\(failure)")
+            hasDiskError = true
         } else if loss != nil, spool.logByteCount <= settings.spoolByteLimit / 2, (try? spool.requireRoom()) != nil {
             loss = nil
+            hasDiskError = false
         }
         var offset = stretch.offsets.lowerBound
         for (mark, isOwn) in stretch.marks where (offset..<stretch.offsets.upperBound).contains(mark.offset) {
@@ -184,7 +188,10 @@ struct Spooler {
         assert(segment?.offsets.upperBound == range.lowerBound, "a segment has no hole")
         let isWhole = stretch.forEachPiece(of: range) { bytes in
             guard loss == nil else { return }
-            do { try append(bytes) } catch { lose("\(error)") }
+            do { try append(bytes) } catch {
+                lose("\(error)")
+                hasDiskError = error is SystemError
+            }
         }
         if !isWhole { lose("the disk of \(spool.folder) is too slow") }
         if loss != nil { segment?.offsets = range.upperBound..<range.upperBound }

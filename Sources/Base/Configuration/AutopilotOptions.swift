@@ -6,6 +6,7 @@ public struct AutopilotOptions: Equatable, Sendable {
     public var replicaCount = 1
     public var replacementSeconds = 60
     public var balancingSeconds = 300
+    public var replacesSickPrimaries = true
 }
 
 extension Directive {
@@ -27,5 +28,7 @@ extension Directive {
             .meaning("The seconds for which a node is dead before the autopilot replaces and forgets it."),
         Directive("cluster-autopilot-balance-after", \.autopilot.balancingSeconds, .integer(0...Int(Int32.max)))
             .meaning("The seconds for which shards are uneven before the autopilot moves slots; 0 means never."),
+        Directive("cluster-autopilot-replace-sick", \.autopilot.replacesSickPrimaries, .boolean)
+            .meaning("Lets a fit replica replace a primary whose disk is full or hung, or whose process often stalls."),
     ]
 }

@@ -16,6 +16,8 @@ package final class Lifecycle: Sendable {
         var busy: Set<pthread_t> = []
     }
 
+    /// The waits of the threads for disks.
+    package let diskWaits = DiskWaits()
     private let state = Mutex(State())
     private let isOver = Atomic<Bool>(false)
     private let onEnd: @Sendable (_ failure: String?) -> Void

@@ -43,6 +43,13 @@ extension ClusterState {
         withService(Autopilot.self) { autopilot, _ in autopilot.orders.noteArchive(isPending: isPending) }
     }
 
+    public var isDraining: Bool { core.autopilotRecord.isDraining }
+
+    /// A drained node also stays until the clients of its gateway have left.
+    public mutating func noteClients(areLeft: Bool) {
+        withService(Autopilot.self) { autopilot, _ in autopilot.orders.noteClients(areLeft: areLeft) }
+    }
+
     /// Applies the result of the effect `measureSlots` or `sizeSlots`.
     public mutating func noteCosts(_ costs: SlotCosts, at now: Instant) {
         core.now = now

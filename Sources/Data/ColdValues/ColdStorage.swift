@@ -36,7 +36,7 @@ package final class ColdStorage: ColdStore {
         var file: TierFile?
         let folder = configuration.cold.tierFolder
         let path = folder.hasPrefix("/") ? folder : "\(configuration.directory)/\(folder)"
-        do { if !folder.isEmpty { file = try TierFile(in: path) } } catch {
+        do { if !folder.isEmpty { file = try TierFile(in: path, waits: lifecycle.diskWaits) } } catch {
             throw StartFailure("The tier-dir cannot be used: \(error)")
         }
         if file?.isDirect == false { log.notice("The tier-dir has no direct I/O, so it also uses the page cache") }

@@ -163,7 +163,8 @@ extension Forwarder {
         case .scan: return ScanJob(request, self)
         case .information: return InfoJob(request)
         case .shards(let merge): return Broadcast(request, to: .shards, merge)
-        case .members(let merge): return Broadcast(request, to: .members, merge)
+        case .members(let merge):
+            return Broadcast(request, to: request.command.name == "script|load" ? .responsiveMembers : .members, merge)
         case .refuse(let error): return FixedReply(error: error)
         case .here, .forward, .split, .readRound: preconditionFailure("the plan has no job of its own")
         }

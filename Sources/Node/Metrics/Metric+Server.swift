@@ -57,6 +57,17 @@ extension Metric {
         series("apus_slow_script_running", help: "1 while a script has exceeded `busy-reply-threshold`.") {
             $0.core.conditions.current.hasSlowScript
         }
+        family("apus_disk_wait_seconds", in: .seconds, by: ["part"], help: "The age of the oldest open call to a disk.")
+        {
+            let waits = $0.node.lifecycle.diskWaits
+            return DiskPart.allCases.map {
+                MetricSample($0.rawValue, value: Double(waits.milliseconds(for: $0)) / 1000)
+            }
+        }
+        family("apus_disk_failing", by: ["part"], help: "1 while the last write to a disk has failed.") { reading in
+            let failing = reading.node.failingDiskParts
+            return DiskPart.allCases.map { MetricSample($0.rawValue, value: failing.contains($0) ? 1 : 0) }
+        }
         family("apus_finding", by: ["kind", "severity"], help: "1 for each finding of this node about itself.") {
             $0.findings.map { MetricSample($0.rawValue, $0.severity.rawValue, value: 1) }
         }

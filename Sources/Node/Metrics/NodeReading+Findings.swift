@@ -7,6 +7,7 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
+internal import ApusSystem
 internal import ApusTransactions
 internal import Synchronization
 
@@ -19,10 +20,13 @@ extension NodeReading {
         let refusal = takesWrites ? conditions.writeRefusal : nil
         let hasFailedSave = saving.hasFailed || appendOnly.hasRewriteFailed || appendOnly.writeError != nil
         let isForgotten = conditions.slotMap?.isForgotten == true
+        let fitness = cluster?.fitness ?? []
         let claims: [(FindingKind, Bool)] = [
             (.failingDisk, refusal?.isAboutDisk == true),
             (.failedSave, hasFailedSave && refusal?.isAboutDisk != true),
             (.slowDisk, isPaused(for: .slowDisk)),
+            (.sickDisk, fitness.contains(.diskStalls) || node.failingDiskParts.contains { $0 != .appendOnlyFile }),
+            (.stallingProcess, fitness.contains(.processStalls)),
             (.outOfMemory, takesWrites && isOutOfMemory),
             (.tooFewReplicas, refusal == .tooFewReplicas),
             (.loading, link == nil && conditions.isLoading),

@@ -172,6 +172,11 @@ enum ReplicationCommands {
         guard call.client?.replica?.knownEpoch == nil || call.node.replication.primary == nil else {
             throw .text("NOMASTERLINK Can't SYNC while not connected with my master")
         }
+        if let client = call.client, let claim = client.replica?.claim(from: client.peer.host),
+            call.node.replication.defersCopy(for: claim, call.configuration)
+        {
+            throw .text("NOMASTERLINK This replica stalls, and gets a full copy when it is fit again")
+        }
         if name != "?" { call.node.replication.count(\.refusedPartial) }
         requestSnapshot(for: call, wantsPosition: true)
     }

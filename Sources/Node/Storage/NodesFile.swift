@@ -14,7 +14,7 @@ package import ApusSystem
 internal import Glibc
 internal import Synchronization
 
-/// A failed write ends the node, because the node must not announce a vote or an epoch that is not on the disk.
+/// The caller looks at `failure` after each write, because it must not announce a vote or an epoch that is not on the disk.
 ///
 /// Thread: any.
 package final class NodesFile: Sendable {
@@ -25,6 +25,8 @@ package final class NodesFile: Sendable {
         var text: [UInt8]?
         /// The checksums of nodes.conf, and of the text that is replacing it.
         var predecessors: [UInt64] = []
+        /// The newest text, also after its sync.
+        var latest: [UInt8]?
         var hasThread = false
     }
 
@@ -36,6 +38,7 @@ package final class NodesFile: Sendable {
     private let draft = Mutex(Draft())
     /// The descriptors of files that `save` has replaced. Closing one frees its blocks, which takes as long as a sync.
     private let replaced = Mutex<[Int32]>([])
+    private let lastFailure = Mutex<SystemError?>(nil)
     private var draftPath: String { path + ".draft" }
 
     /// Opens and locks the file, and creates it if necessary. Returns nil if another process has locked it.
@@ -51,12 +54,23 @@ package final class NodesFile: Sendable {
         closeReplacedFiles()
     }
 
+    /// Why the newest text may not be on the disk; nil after nodes.conf was replaced.
+    package var failure: SystemError? { lastFailure.withLock { $0 } }
+
+    package func endNodeIfFailing() {
+        guard let failure else { return }
+        let reason = "Fatal: can't update cluster config file: \(failure)"
+        log.warning(reason)
+        lifecycle.end(failure: reason)
+    }
+
     /// Returns the newest text, from the draft or from nodes.conf. Call this once, before `write`.
     package func load() throws(SystemError) -> [UInt8] {
         guard let saved = Files.read(path) else { throw SystemError("read \(path)") }
         let newer = saved.isEmpty ? nil : readDraft(after: Self.checksum(saved))
-        draft.withLock { ($0.text, $0.predecessors) = (newer, [Self.checksum(saved)]) }
+        draft.withLock { ($0.text, $0.latest, $0.predecessors) = (newer, newer ?? saved, [Self.checksum(saved)]) }
         sync()
+        endNodeIfFailing()
         if !lifecycle.hasEnded { Files.remove(draftPath) }
         return newer ?? saved
     }
@@ -64,6 +78,7 @@ package final class NodesFile: Sendable {
     /// Stores a new text, so that it survives a crash of the process, but not yet a loss of power.
     package func write(_ text: [UInt8]) {
         draft.withLock { draft in
+            (draft.text, draft.latest) = (text, text)
             if draft.file < 0 { draft.file = unsafe open(draftPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o644) }
             guard draft.file >= 0, lseek(draft.file, 0, SEEK_SET) == 0 else {
                 return fail(SystemError("open \(draftPath)"))
@@ -73,7 +88,6 @@ package final class NodesFile: Sendable {
             (Array(line.utf8) + text).withBytes {
                 do throws(SystemError) { try Files.write($0, to: draft.file) } catch { fail(error) }
             }
-            draft.text = text
         }
     }
 
@@ -83,7 +97,7 @@ package final class NodesFile: Sendable {
     package func save(_ text: [UInt8]) {
         // A draft that exists must not keep an older text.
         let hasDraft = draft.withLock { draft in
-            if draft.file < 0 { draft.text = text }
+            if draft.file < 0 { (draft.text, draft.latest) = (text, text) }
             return draft.file >= 0
         }
         if hasDraft { write(text) }
@@ -92,12 +106,31 @@ package final class NodesFile: Sendable {
         replaced.withLock { if $0.count < 2 { $0.append(former) } else { close(former) } }
     }
 
+    /// Replaces nodes.conf by the newest text, also if that has not changed.
+    package func saveAgain() {
+        draft.withLock { $0.text = $0.latest }
+        sync()
+    }
+
+    package var hasReplacedFiles: Bool { replaced.withLock { !$0.isEmpty } }
+
     package func closeReplacedFiles() {
         for file in replaced.withLock({ exchange(&$0, with: []) }) { close(file) }
     }
 
     /// Replaces nodes.conf by the newest text, and waits for the disk.
     package func sync() { if let former = replace() { close(former) } }
+
+    /// Like `sync`, but gives up on a disk that hangs.
+    package func sync(withinSeconds seconds: Int) {
+        let isDone = Atomic(false)
+        let isStarted = lifecycle.start("nodes.conf") { [self] in
+            sync()
+            isDone.store(true, ordering: .releasing)
+        }
+        guard isStarted else { return sync() }
+        for _ in 0..<seconds * 2000 where !isDone.load(ordering: .acquiring) { usleep(500) }
+    }
 
     /// Returns the descriptor of the former nodes.conf, if there was a text to replace it by.
     private func replace() -> Int32? {
@@ -113,10 +146,14 @@ package final class NodesFile: Sendable {
                 next = try Self.locked(path)
             } catch {
                 fail(error)
+                // The error may have come before or after the rename.
+                let present = Files.read(path).map(Self.checksum)
+                draft.withLock { ($0.text, $0.predecessors) = ($0.latest, present.map { [$0] } ?? []) }
                 return nil
             }
+            if lastFailure.withLock({ $0.take() }) != nil { log.notice("nodes.conf can be saved again") }
             draft.withLock { draft in
-                draft.predecessors.removeFirst()
+                draft.predecessors = [Self.checksum(text)]
                 guard draft.text == nil, draft.file >= 0 else { return }
                 close(exchange(&draft.file, with: -1))
                 Files.remove(draftPath)
@@ -130,7 +167,7 @@ package final class NodesFile: Sendable {
         guard !draft.withLock({ exchange(&$0.hasThread, with: true) }) else { return }
         let isStarted = lifecycle.start("nodes.conf") { [self] in
             while keepsThread() {
-                sync()
+                lifecycle.diskWaits.during(.nodesFile, sync)
                 for _ in 0..<10 where !lifecycle.hasEnded { usleep(5000) }
             }
         }
@@ -139,7 +176,7 @@ package final class NodesFile: Sendable {
 
     private func keepsThread() -> Bool {
         draft.withLock { draft in
-            draft.hasThread = draft.text != nil
+            draft.hasThread = draft.text != nil && failure == nil
             return draft.hasThread
         }
     }
@@ -154,9 +191,8 @@ package final class NodesFile: Sendable {
     }
 
     private func fail(_ error: SystemError) {
-        let reason = "Fatal: can't update cluster config file: \(error)"
-        log.warning(reason)
-        lifecycle.end(failure: reason)
+        guard lastFailure.withLock({ exchange(&$0, with: error) }) == nil else { return }
+        log.warning("nodes.conf cannot be saved, so this node gives no votes for now: \(error)")
     }
 
     private static func checksum(_ text: [UInt8]) -> UInt64 { text.withBytes { CRC64.checksum(of: $0) } }

@@ -6,7 +6,7 @@ package import ApusCoordination
 package import ApusSystem
 internal import Glibc
 
-package struct SharedStateFile {
+package struct SharedStateFile: Sendable {
     private let nodesPath: String
     private var path: String { nodesPath + ".shared" }
 

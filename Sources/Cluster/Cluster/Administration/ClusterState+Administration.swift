@@ -91,6 +91,7 @@ extension ClusterState {
         seeds.reset()
         reentry.reset(&core)
         failover.reset()
+        resignation.end(&core)
         withdrawOffers()
         handOver.reset(&core)
         voter.reset()

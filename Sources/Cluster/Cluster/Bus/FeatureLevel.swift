@@ -51,13 +51,15 @@ public enum ClusterFeature: Sendable {
     case earlyCommits
     /// The node keeps its promises to a primary for the node timeout that the primary names.
     case namedTimeouts
+    /// The node takes the reports of sick members, and answers those of its primary.
+    case fitness
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
         case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks, .placement, .standby, .commandsOf13: .apus13
-        case .earlyCommits, .namedTimeouts: .apus14
+        case .earlyCommits, .namedTimeouts, .fitness: .apus14
         }
     }
 }

@@ -42,6 +42,8 @@ public struct ReplicaRoster: Equatable, Sendable {
     /// The members that have confirmed this node's role since its start.
     private var acquainted: Set<NodeID> = []
     private var witnesses: [Witness] = []
+    /// The replicas whose processes run only now and then.
+    private var stalling: [NodeID] = []
 
     /// A roster that admits no node and counts none.
     public init() {}
@@ -53,10 +55,13 @@ public struct ReplicaRoster: Equatable, Sendable {
         return !barred.contains(id) && (claim.run == nil || acquainted.contains(id))
     }
 
+    public func isStalling(_ claim: ReplicaClaim) -> Bool { claim.id.map(stalling.contains) ?? false }
+
     /// Whether the replica is a member that could be elected.
     public func counts(_ claim: ReplicaClaim) -> Bool { witnesses.contains { $0.matches(claim) } }
 
     /// Tells how unlikely a replica is to fail together with this node. Another zone counts more than another host.
+    /// The number is negative for a sick replica.
     ///
     /// - Returns: nil unless the replica counts.
     public func separation(of claim: ReplicaClaim) -> Int? { witnesses.first { $0.matches(claim) }?.separation }
@@ -83,13 +88,14 @@ extension ReplicaRoster {
         barred = core.identity.formerMembers + restart.lateCopies
         let members = core.nodes.indices.filter { !core.standing.hasRestarted || core.nodes[$0].hasRecollected }
         acquainted = Set(members.map { core.nodes[$0].id })
+        stalling = core.nodes.replicas(of: .myself).filter { core.nodes[$0].isStalling }.map { core.nodes[$0].id }
         witnesses = core.witnesses(of: .myself).filter { core.nodes[$0].bytesReceived != nil }.map { index in
             let node = core.nodes[index]
             let hosts = node.hasIdentity ? [] : [node.ip, node.inbound.map { core.links[$0].peerIP } ?? node.ip]
             let ports = [node.port, node.tlsPort].filter { $0 != 0 }.map(Int.init)
             let zones = [node, core.myself].map(\.announcement.availabilityZone)
             let isInOtherZone = !zones.contains("") && zones[0] != zones[1]
-            let separation = (isInOtherZone ? 2 : 0) + (node.ip == core.myself.ip ? 0 : 1)
+            let separation = node.isSick ? -2 : (isInOtherZone ? 2 : 0) + (node.ip == core.myself.ip ? 0 : 1)
             return Witness(id: node.id, run: node.presence.run, hosts: hosts, ports: ports, separation: separation)
         }
     }

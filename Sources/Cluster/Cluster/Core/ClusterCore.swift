@@ -59,7 +59,7 @@ package struct ClusterCore: Sendable {
     /// Whether this node waits to be replaced by a replica. Meanwhile, replicas must not synchronize from this node.
     var isYielding: Bool { standing.isYielding }
     /// Whether this node sends packets. If it sends none, the other nodes declare it dead.
-    package var takesPart: Bool { standing.workersRespond && !playsDead }
+    package var takesPart: Bool { standing.workersRespond && !playsDead && !standing.hasResigned }
     /// Whether this node sends no packets so that it is declared dead, because some members do not know offers.
     private var playsDead: Bool { standing.needsReplica && !decidesByMajority }
 

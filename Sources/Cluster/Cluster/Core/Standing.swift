@@ -9,6 +9,14 @@ package struct Standing: Equatable, Sendable {
     /// Whether the process has started without members or slots, or has got a new id since.
     var isNew = true
     var workersRespond = true
+    /// Whether nodes.conf has the present state, and the next save can be expected to succeed.
+    var canSave = true
+    var fitness: Fitness = []
+
+    // MARK: From `Resignation`
+
+    /// Whether this primary is silent, so that a replica replaces it.
+    var hasResigned = false
 
     // MARK: From `Lease`
 

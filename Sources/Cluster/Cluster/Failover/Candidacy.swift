@@ -72,6 +72,7 @@ struct Candidacy: Sendable {
         ElectionRank(
             replacing: primary,
             offset: core.replicationOffset,
+            isSick: core.standing.fitness.isSick,
             in: core.nodes,
             at: core.now,
             core.configuration

@@ -13,20 +13,26 @@ struct ElectionRank: Equatable, Sendable {
 
     /// The rank of this node, a replica of `primary`.
     ///
-    /// - Parameter offset: this node's replication offset.
+    /// - Parameters:
+    ///   - offset: this node's replication offset.
+    ///   - isSick: whether this node is.
     init(
         replacing primary: NodeIndex,
         offset: UInt64,
+        isSick: Bool = false,
         in nodes: NodeTable,
         at now: Instant,
         _ configuration: ClusterConfiguration
     ) {
         let myself = nodes[.myself]
-        // Replicas that may be elected and have more data than this node, or as much and a smaller id.
+        // Replicas that may be elected and have more data than this node, or as much and a better fitness or a smaller id.
         amongReplicas = nodes.replicas(of: primary).count { index in
             let rival = nodes[index]
-            guard index != .myself, rival.flags.isDisjoint(with: [.noFailover, .failed]) else { return false }
-            return rival.replicationOffset > offset || (rival.replicationOffset == offset && rival.id < myself.id)
+            guard index != .myself, rival.flags.isDisjoint(with: [.noFailover, .failed]), rival.canSave else {
+                return false
+            }
+            guard rival.replicationOffset == offset else { return rival.replicationOffset > offset }
+            return rival.isSick == isSick ? rival.id < myself.id : isSick
         }
         // Shards with a smaller id that have also lost their primary, and have a replica that may be elected. A
         // suspected primary counts already, because FAIL reaches the candidates at different times.

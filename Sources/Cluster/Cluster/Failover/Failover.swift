@@ -116,7 +116,7 @@ struct Failover: Sendable {
     }
 
     private mutating func mayReplace(_ primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
-        guard core.takesPart else { return false }
+        guard core.takesPart, core.standing.canSave else { return false }
         if isElectionManual { return true }
         let hasSlots = !core.nodes[primary].slots.isEmpty || !Candidacy.inheritedTransfers(core).kept.isEmpty
         guard core.nodes[primary].isFailed || core.nodes[primary].yields, hasSlots else {

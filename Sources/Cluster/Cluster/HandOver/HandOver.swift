@@ -228,7 +228,8 @@ struct HandOver: Sendable {
         if let attempt = renewal.attempt { advance(attempt, &lease, &core) }
         guard renewal.attempt == nil else { return }
         guard needsRenewal(core) else { return renewal = Renewal() }
-        guard renewal.mayBegin(at: core.now), let terms = Candidacy.terms(for: .renewal, taking: imports.next, core),
+        guard renewal.mayBegin(at: core.now), core.standing.canSave,
+            let terms = Candidacy.terms(for: .renewal, taking: imports.next, core),
             isFreeOfConflicts(terms, core),
             !VoteRules.hasPromisedLease(against: .myself, terms, core)
         else { return }

@@ -29,6 +29,8 @@ public final class SlotMap: Sendable {
         public let featureLevel: FeatureLevel?
         /// Whether it is known to have fewer databases than a gateway has by default.
         public let lacksGatewayDatabases: Bool
+        /// Whether it is a replica whose process runs only now and then, so that it should not be waited for.
+        public let isStallingReplica: Bool
     }
 
     @usableFromInline let dispositions: [UInt8]
@@ -104,7 +106,8 @@ public final class SlotMap: Sendable {
                 busPort: Int(state.nodes[index].busPort),
                 primary: state.nodes[index].replicaOf,
                 featureLevel: state.nodes[index].reported.featureLevel,
-                lacksGatewayDatabases: state.nodes[index].reported.lacksGatewayDatabases
+                lacksGatewayDatabases: state.nodes[index].reported.lacksGatewayDatabases,
+                isStallingReplica: state.nodes[index].isReplica && state.nodes[index].isStalling
             )
         }
         let isServing = state.health == .ok && undecided.refused.isEmpty

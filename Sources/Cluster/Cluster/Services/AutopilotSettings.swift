@@ -13,6 +13,8 @@ public struct AutopilotSettings: Equatable, Sendable {
     public var replacementDelay = Duration.seconds(60)
     /// How long an imbalance lasts before slots move; zero means never (`cluster-autopilot-balance-after`).
     public var balancingDelay = Duration.seconds(300)
+    /// (`cluster-autopilot-replace-sick`)
+    public var replacesSickPrimaries = true
 
     public init() {}
 }

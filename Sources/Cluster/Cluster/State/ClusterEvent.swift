@@ -26,6 +26,10 @@ public enum ClusterEvent: Sendable {
     /// Whether the threads that serve clients respond. While they do not, this node sends no packets, so that a replica
     /// can replace it.
     case workersRespond(Bool)
+    /// The measurements for the next tick.
+    case vitalSigns(VitalSigns)
+    /// Whether nodes.conf can be saved. While it cannot, this node gives no vote and asks for none.
+    case canSave(Bool)
     /// The result of `resolve`: the literal addresses of a seed's name, none if the name is unknown.
     case resolved(SeedNode, [String])
     /// The offset up to which this node has written or received the replication stream.
@@ -51,7 +55,7 @@ public enum LogLevel: Sendable {
 /// Something that the caller must do, in the order in which `settle` returns it.
 public enum ClusterEffect: Equatable, Sendable {
     /// Store `nodesConfiguration` before any later effect, so that it survives a crash of the process. With `durably`,
-    /// it must also survive a power failure.
+    /// it must also survive a power failure. `Commitments` tells which effects need not wait for a disk that hangs.
     case saveNodesConfiguration(durably: Bool)
     /// Sync nodes.conf after a save that was not durable. This runs on another thread, and no later effect waits for
     /// it.

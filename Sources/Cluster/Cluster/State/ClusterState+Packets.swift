@@ -112,7 +112,7 @@ extension ClusterState {
             guard let sender else { return }
             handOver.receiveVote(from: sender, header, &core)
             failover.receiveVote(from: sender, header, &core)
-        case .manualFailoverStart: if let sender { failover.receiveManualFailoverStart(from: sender, &core) }
+        case .manualFailoverStart: if let sender { receiveManualFailoverStart(from: sender) }
         case .module(let message):
             guard let sender else { return }
             if let message = HandOverMessage(message) { return receive(message, from: sender, header, on: id) }
@@ -325,6 +325,7 @@ extension ClusterState {
             return RollExchange.receive(message, from: sender, on: link, &lease, &core)
         }
         if let status = ReplicaStatus(message) { return statusExchange.receive(status, from: sender, on: link) }
+        if let fitness = Fitness(message) { return receive(fitness, from: sender, on: link) }
         if let query = ContactQuery(message) { return lease.contacts.receive(query, from: sender, on: link, &core) }
         forEachService { $0.receive(message, from: sender, on: link, &$1) }
     }

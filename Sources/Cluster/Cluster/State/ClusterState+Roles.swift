@@ -81,6 +81,7 @@ extension ClusterState {
         restart.remove(index)
         reentry.remove(index)
         statusExchange.remove(index)
+        fitnessExchange.remove(index)
     }
 
     // MARK: This node
@@ -109,6 +110,7 @@ extension ClusterState {
         }
         core.survey.end()
         restart.stopYielding(&handOver, &core)
+        resignation.end(&core)
         core.nodes[.myself].flags.subtract([.primary, .attractsReplicas])
         core.nodes[.myself].flags.insert(.replica)
         core.nodes[.myself].replicaOf = primary

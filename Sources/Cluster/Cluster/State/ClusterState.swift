@@ -26,6 +26,9 @@ public struct ClusterState: Sendable {
     var reentry = Reentry()
     var readiness = Readiness()
     var statusExchange = StatusExchange()
+    var gauge = FitnessGauge()
+    var fitnessExchange = FitnessExchange()
+    var resignation = Resignation()
     /// The protocols of the floor above. A service is missing here while it runs.
     private var services: [any ClusterService]
 
@@ -84,6 +87,8 @@ public struct ClusterState: Sendable {
         case .received(let bytes, let link): receive(bytes, on: link)
         case .configured(let configuration): configure(configuration)
         case .workersRespond(let workersRespond): setWorkersRespond(workersRespond)
+        case .vitalSigns(let signs): gauge.add(signs, at: now)
+        case .canSave(let canSave): setCanSave(canSave)
         case .resolved(let seed, let addresses): seeds.resolved(seed, addresses, &core)
         case .replicationOffset(let offset):
             // CLUSTER SLOTS omits replicas whose offset is 0.
@@ -94,7 +99,9 @@ public struct ClusterState: Sendable {
         case .upToDate(let time): if core.noteUpToDate(at: time) { failover.requestVotesIfCaughtUp(&core) }
         case .history(let history): core.replication.history = history
         case .loaded(let history, let offset): restart.noteLoaded(history: history, offset: offset, &core)
-        case .writesPaused(let offset): failover.writesPaused(at: offset, &handOver, &core)
+        case .writesPaused(let offset):
+            failover.writesPaused(at: offset, &handOver, &core)
+            resignation.writesPaused(at: offset)
         }
     }
 
@@ -159,6 +166,7 @@ public struct ClusterState: Sendable {
         Successors.tick(reentry, &core)
         readiness.tick(restart, reentry, &core)
         failover.advanceManualFailover(&core)
+        tendFitness()
         followSuccessor()
         handOver.tick(&core)
         voter.tick(&failover, &handOver, &core)
@@ -203,6 +211,7 @@ public struct ClusterState: Sendable {
         handOver.publish(to: &current)
         restart.publish(to: &current)
         reentry.publish(to: &current)
+        resignation.publish(to: &current)
         return current == core.standing
     }
 

@@ -17,6 +17,8 @@ package struct SelfReport: Sendable {
     package internal(set) var sharesState: Bool?
     /// The node's last message about the voters.
     var rollMessage: RollMessage?
+    /// Nil if the node has not told during the last seconds, which a fit one does only for a sick primary.
+    var fitness: Fitness?
     /// The secret in the node's last heartbeat; nil unless the node runs Redis 8.
     var internalSecret: InternalSecret?
 }

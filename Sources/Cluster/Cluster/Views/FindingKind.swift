@@ -12,6 +12,8 @@ package enum FindingKind: String, Sendable, Encodable {
     case failingDisk = "failing-disk"
     case failedSave = "failed-save"
     case slowDisk = "slow-disk"
+    case sickDisk = "sick-disk"
+    case stallingProcess = "stalling-process"
     case outOfMemory = "out-of-memory"
     case tooFewReplicas = "too-few-replicas"
     case loading
@@ -62,7 +64,8 @@ package enum FindingKind: String, Sendable, Encodable {
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
-            .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby:
+            .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby, .sickDisk,
+            .stallingProcess:
             .warning
         }
     }

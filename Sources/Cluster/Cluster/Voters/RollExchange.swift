@@ -42,9 +42,12 @@ enum RollExchange {
         core.sendLight(message.message, on: link)
     }
 
-    /// A text that is the same on nodes that know the same epoch and the same winners; nil while an election is undecided.
+    /// A text that is the same on nodes that know the same epoch and the same winners; nil while an election is undecided,
+    /// or nodes.conf may lack its result.
     static func electionResults(_ core: ClusterCore) -> String? {
-        guard core.openVotes.isEmpty, !core.handOverFlags.contains(.isCandidate) else { return nil }
+        guard core.openVotes.isEmpty, !core.handOverFlags.contains(.isCandidate), core.standing.canSave else {
+            return nil
+        }
         let claims = core.nodes.indices.filter { core.nodes[$0].isVotingPrimary }
             .map { "\(core.nodes[$0].id):\(core.nodes[$0].configEpoch)" }
         return (["\(core.epochs.current)"] + claims.sorted()).joined(separator: ",")

@@ -176,7 +176,7 @@ struct Voter: Sendable {
             core.standing.isRenewing && terms.reason == .renewal
             || core.mayWinElection && failover.electionEpoch == terms.epoch
         let goesFirst = isAsking && core.myself.id < header.sender
-        guard core.healthCheck.hasListenedSinceStart(at: core.now), !goesFirst,
+        guard core.healthCheck.hasListenedSinceStart(at: core.now), core.standing.canSave, !goesFirst,
             !VoteRules.hasPromisedLease(against: candidate, terms, core),
             let link = core.nodes[candidate].outbound, core.links[link].isConnected
         else { return postpone(request) }

@@ -28,6 +28,10 @@ struct Orders: Sendable {
     private var hasGivenSlots = false
     /// Whether the archive still lacks log of this node, which therefore must not leave.
     private var isArchivePending = false
+    /// Whether the gateway of this node may still have clients.
+    private var hasClients = false
+
+    mutating func noteClients(areLeft: Bool) { hasClients = areLeft }
 
     mutating func noteArchive(isPending: Bool) { isArchivePending = isPending }
 
@@ -102,7 +106,7 @@ struct Orders: Sendable {
             state.core.add(.measureSlots)
         case .leave:
             guard state.core.autopilotRecord.isDraining, state.myself.isPrimary, state.myself.slots.isEmpty,
-                !state.core.holdsKeys, !state.core.isVoter, !isArchivePending,
+                !state.core.holdsKeys, !state.core.isVoter, !isArchivePending, !hasClients,
                 let link
             else { return }
             state.core.changeRecord { $0.hasLeft = true }

@@ -19,13 +19,15 @@ final class TierFile: TierDisk {
     /// Whether the file bypasses the page cache, which would count towards the memory of a container.
     let isDirect: Bool
     let descriptor: Int32
+    private let waits: DiskWaits
 
     private static let mostNodes = 1000
     private static let greatestWrite = 256 << 10
     private static let greatestRead = 512 << 10
 
     /// Takes the first file that no running node has locked, so that nodes can share a folder.
-    init(in folder: String) throws(SystemError) {
+    init(in folder: String, waits: DiskWaits = DiskWaits()) throws(SystemError) {
+        self.waits = waits
         try Files.makeFolders(folder)
         Self.removeOrphans(in: folder)
         for number in 0..<Self.mostNodes {
@@ -105,9 +107,9 @@ final class TierFile: TierDisk {
     private func transfer(_ count: Int, _ call: (Int) -> Int) throws(SystemError) {
         var done = 0
         while done < count {
-            let result = call(done)
-            guard result > 0 || result < 0 && errno == EINTR else {
-                throw SystemError(path, code: result == 0 ? ENODATA : errno)
+            let (result, code) = waits.during(.tier) { (call(done), errno) }
+            guard result > 0 || result < 0 && code == EINTR else {
+                throw SystemError(path, code: result == 0 ? ENODATA : code)
             }
             done += max(0, result)
         }

@@ -16,6 +16,8 @@ final class Broadcast: GatewayJob {
         case reachableShards
         /// The members that answer within a moment.
         case members
+        /// The same, without the replicas that are known to stall. They can fetch the result later.
+        case responsiveMembers
         case myself
     }
 
@@ -154,6 +156,8 @@ final class Broadcast: GatewayJob {
         switch scope {
         case .shards, .reachableShards:
             recipients = topology.shards.map { (.shard($0.slots), topology.map.member($0.primary), $0.firstSlot) }
+        case .responsiveMembers:
+            recipients = topology.map.members.filter { !$0.isStallingReplica }.map { (.member($0.id), $0, nil) }
         case .members, .myself:
             recipients = topology.map.members.prefix(scope == .myself ? 1 : .max).map { (.member($0.id), $0, nil) }
         }

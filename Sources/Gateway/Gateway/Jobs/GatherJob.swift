@@ -25,6 +25,8 @@ package struct MemberReplies {
 package enum GatherScope {
     /// Each member answers with its share.
     case shares
+    /// The same, but the replicas that are known to stall are not asked.
+    case quickShares
     /// One member answers as on its ordinary port.
     case ordinary(NodeID)
 }
@@ -59,6 +61,7 @@ final class GatherJob: GatewayJob {
         }
         replies = MemberReplies(members: members.map { .init(id: $0.id, isPrimary: gateway.topology.isPrimary($0.id)) })
         open = members.enumerated().map { ($0, $1, nil) }
+        if case .quickShares = scope { open.removeAll(where: \.member.isStallingReplica) }
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {

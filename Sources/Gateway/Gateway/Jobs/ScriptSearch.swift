@@ -22,7 +22,9 @@ final class ScriptSearch: GatewayJob {
     init(_ digests: [[UInt8]], _ gateway: Gateway) {
         self.digests = digests
         deadline = gateway.now + Self.patienceMilliseconds
-        open = gateway.topology.map.members.filter { $0.supports(.scriptSearch) }.map { ($0, nil) }
+        open = gateway.topology.map.members.filter { $0.supports(.scriptSearch) && !$0.isStallingReplica }.map {
+            ($0, nil)
+        }
     }
 
     /// Returns a member's answer to the frame `findScripts`: an array of the sources that it has.

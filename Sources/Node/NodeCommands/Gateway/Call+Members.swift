@@ -45,8 +45,12 @@ extension Call {
     var statisticsView: StatisticsView { wantsShare ? .share : .node }
 
     /// Runs the command on all members. An error of this node is the reply; otherwise `merge` writes it.
-    func askMembers(patienceMilliseconds: Int64 = 3000, _ merge: @escaping (Shares, ReplyBuffer) -> Void) {
-        gather(.shares, arguments.arrays, patienceMilliseconds: patienceMilliseconds) { replies, reply in
+    func askMembers(
+        _ scope: GatherScope = .shares,
+        patienceMilliseconds: Int64 = 3000,
+        merge: @escaping (Shares, ReplyBuffer) -> Void
+    ) {
+        gather(scope, arguments.arrays, patienceMilliseconds: patienceMilliseconds) { replies, reply in
             let members = replies.members.map {
                 ($0, $0.reply.flatMap { $0.withBytes { $0.isError ? nil : Reply(parsing: $0) } })
             }

@@ -13,7 +13,11 @@ enum ClusterMerges {
         let merge = merge(for: original.name)
         guard merge != nil || original.name == "client|list" else { return nil }
         return Command(variantOf: original) { call throws(CommandError) in
-            if call.seesCluster { call.askMembers(merge ?? clients(for: call)) } else { try original.runBody(call) }
+            if call.seesCluster {
+                call.askMembers(merge: merge ?? clients(for: call))
+            } else {
+                try original.runBody(call)
+            }
         }
     }
 

@@ -76,7 +76,7 @@ enum InfoCommand {
 
     private static func merge(_ sections: [MetricSection], _ standalone: StandaloneInfo, _ call: Call) {
         let counters = call.node.memberCounters
-        call.askMembers(patienceMilliseconds: patienceMilliseconds) { shares, reply in
+        call.askMembers(.quickShares, patienceMilliseconds: patienceMilliseconds) { shares, reply in
             let members = shares.members.map { member, share in
                 (member.id, member.isPrimary, share.map { ClusterInfo.Share($0[1].bytes ?? [], epoch: $0[0].text) })
             }

@@ -26,12 +26,17 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private var configuration: Configuration
     private lazy var network = BusNetwork(self, node, port, configuration)
     private let file: NodesFile
+    private let disk: ClusterDisk
+    private var nodesKeeper: NodesFileKeeper
+    /// The replies that wait for a late save of nodes.conf.
+    private var lateReplies: [(request: ClusterRequest, reply: [UInt8], passesWorker: Bool)] = []
     private var mail: [ClusterRequest] = []
     private let reply = ReplyBuffer()
     private var effects: [ClusterEffect] = []
     private var nodesText = NodesTextCache()
     let replies = ClusterReplyCache()
     private var nextTick: Int64
+    private var lastTick: Int64?
     /// The changes of the primary that the first worker has not carried out yet. Until then, the status of replication
     /// belongs to the former primary.
     private var roleChangeCount = 0
@@ -52,21 +57,27 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// What `ClusterPort.servingIdentity` was last computed from.
     private var toldNames: (map: SlotMap, cluster: ClusterID?, node: NodeID)?
     private var usageMeter = UsageMeter()
-    lazy var keeper = SharedStateKeeper(configuration)
+    lazy var keeper = SharedStateKeeper(configuration, disk)
     /// Whether the last published message of another node was dropped.
     private var dropsMessages = false
+    private var wasDraining = false
 
-    /// - Parameter file: nodes.conf, locked for this process.
+    /// - Parameters:
+    ///   - file: nodes.conf, locked for this process.
+    ///   - saved: the commitments in that file; nil if it is empty.
     init(
         node: Node,
         port: ClusterPort,
         file: NodesFile,
+        saved: Commitments?,
         state: ClusterState,
         clockOffset: Int64,
         _ configuration: Configuration
-    ) {
+    ) throws(StartFailure) {
         self.node = node
         self.file = file
+        disk = try ClusterDisk(node.lifecycle)
+        nodesKeeper = NodesFileKeeper(file, saved: saved, disk, node.lifecycle)
         self.state = state
         self.clockOffset = clockOffset
         self.configuration = configuration
@@ -91,7 +102,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     func open() {
         handleMessages()
         settle()
+        disk.wait(for: .save, patience: nil)
         file.sync()
+        file.endNodeIfFailing()
     }
 
     /// Returns false if the system refuses.
@@ -158,10 +171,11 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
         network.tick()
         if node.archiver.clock.isUsed || state.logicalTime(at: now) != nil { tendArchive() }
-        file.closeReplacedFiles()
         tickCount += 1
-        if tickCount % 20 == 0, source != nil { noteContact() }
-        if tickCount % 10 == 0, keeper.saveFailure != nil { keeper.save(state.sharedTable, node.log) }
+        tendFiles()
+        let gap = exchange(&lastTick, with: monotonic).map { monotonic - $0 - disk.takeWaitedMilliseconds() } ?? 0
+        state.handle(.vitalSigns(node.vitalSigns(pause: .milliseconds(gap) - ClusterState.tickInterval)), at: now)
+        tendDeparture()
         if configuration.autopilot.isOn { state.noteUsage(usageMeter.usage(of: node, at: monotonic)) }
         state.handle(.tick, at: now)
         port.isReady.store(state.obstacleToReadiness == nil, ordering: .relaxed)
@@ -172,12 +186,29 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         }
     }
 
-    /// Records on the disk how current the data of this replica are, for an election after a restart.
-    private func noteContact() {
-        let status = node.replication.status
-        if status.isUpToDate { node.storage.noteFilesAreCurrent() }
-        guard status.upToDateAt != nil || status.divergence.intactOffset != nil else { return }
-        ContactStamp(node.configuration.current).store(status.upToDateAt.map(Clock.unixMilliseconds(ofSteady:)))
+    private func tendFiles() {
+        for effect in nodesKeeper.takeDueEffects(since: now - max(state.configuration.nodeTimeout * 2, .seconds(2))) {
+            carryOut(effect)
+        }
+        state.handle(.canSave(nodesKeeper.canSave), at: now)
+        if !lateReplies.isEmpty { sendLateReplies() }
+        if file.hasReplacedFiles { disk.submit(.closing) { [file] in file.closeReplacedFiles() } }
+        if tickCount % 20 == 0, source != nil { disk.submit(.contact) { [node] in node.noteContactOnDisk() } }
+        guard tickCount % 10 == 0 else { return }
+        if keeper.saveFailure != nil, disk.hasFinished(.sharedState) { keeper.save(state.sharedTable, node.log) }
+        if nodesKeeper.failure != nil || configuration.autopilot.isOn && tickCount % 40 == 0 { nodesKeeper.probe() }
+    }
+
+    /// The clients of the gateway leave a drained node when it has no other task left.
+    private func tendDeparture() {
+        let isDraining = state.isDraining && configuration.hasGatewayPort
+        if isDraining, state.myself.isPrimary, state.myself.slots.isEmpty {
+            node.beginGatewayDrain(for: .departure, configuration)
+        } else if wasDraining {
+            node.endGatewayDrain(for: .departure)
+        }
+        if isDraining || wasDraining { state.noteClients(areLeft: isDraining && !node.isGatewayDrained) }
+        wasDraining = isDraining
     }
 
     /// 0 while the node has no usable data, so that CLUSTER SLOTS sends no clients here. With `replica-write-quorum`, the
@@ -206,25 +237,52 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         port.mailbox.takeAll(swapping: &mail)
         for request in mail {
             (reply.version, hasBusyWorker) = (request.version, false)
-            request.body(self, reply)
+            let saveCount = nodesKeeper.saveCount
+            run(request)
             settle()
             if request.holdsWrites { node.core.conditions.change { $0.decisionCount -= 1 } }
-            // After the end, the effects were not carried out.
-            finish(
-                request,
-                with: node.lifecycle.hasEnded ? Array("-ERR The node has stopped\r\n".utf8) : reply.unsent.array
-            )
+            if request.ticket != nil, nodesKeeper.isBehind, nodesKeeper.saveCount > saveCount {
+                lateReplies.append((request, reply.unsent.array, hasBusyWorker))
+            } else {
+                // After the end, the effects were not carried out.
+                let bytes = node.lifecycle.hasEnded ? Array("-ERR The node has stopped\r\n".utf8) : reply.unsent.array
+                finish(request, with: bytes, passesWorker: hasBusyWorker)
+            }
             reply.clear()
         }
         mail.removeAll(keepingCapacity: true)
     }
 
-    private func finish(_ request: ClusterRequest, with reply: [UInt8]) {
+    /// Takes a client's change back if it needs a save that cannot succeed.
+    private func run(_ request: ClusterRequest) {
+        let former = request.ticket != nil && nodesKeeper.isStuck ? state : nil
+        request.body(self, reply)
+        guard let former, nodesKeeper.hasNewCommitments(state), !nodesKeeper.hasNewCommitments(former) else { return }
+        state = former
+        reply.clear()
+        reply.error("MISCONF This change needs nodes.conf, which cannot be saved now")
+    }
+
+    private func sendLateReplies() {
+        guard !nodesKeeper.isBehind || nodesKeeper.isOverdue else { return }
+        let error = Array("-MISCONF The change is in force, but nodes.conf cannot be saved now\r\n".utf8)
+        for (request, reply, passesWorker) in exchange(&lateReplies, with: []) {
+            finish(request, with: reply, shownAs: nodesKeeper.isBehind ? error : nil, passesWorker: passesWorker)
+        }
+    }
+
+    private func finish(
+        _ request: ClusterRequest,
+        with reply: [UInt8],
+        shownAs error: [UInt8]? = nil,
+        passesWorker: Bool
+    ) {
         guard let ticket = request.ticket else { return }
-        let answer: @Sendable () -> Void = { [core = node.core] in core.post(.answer(ticket, reply), to: ticket.worker)
+        let answer: @Sendable () -> Void = { [core = node.core] in
+            core.post(.answer(ticket, error ?? reply), to: ticket.worker)
         }
         let followUp = reply.first == UInt8(ascii: "-") ? nil : request.followUp
-        guard followUp != nil || hasBusyWorker else { return answer() }
+        guard followUp != nil || passesWorker else { return answer() }
         // The first worker may be the one whose script waits for the reply.
         if request.isFromScript { answer() }
         let last: @Sendable () -> Void = { if !request.isFromScript { answer() } }
@@ -241,7 +299,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             publishRoster()
             let batch = effects
             effects.removeAll(keepingCapacity: true)
-            for effect in batch where !node.lifecycle.hasEnded { carryOut(effect) }
+            for effect in batch where !node.lifecycle.hasEnded && !nodesKeeper.holds(effect, at: now) {
+                carryOut(effect)
+            }
             state.settle(at: now, into: &effects)
         }
         publishRoster()
@@ -269,9 +329,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private func carryOut(_ effect: ClusterEffect) {
         switch effect {
         case .saveNodesConfiguration(let durably):
-            let text = Array(state.nodesConfiguration.utf8)
-            if durably { file.save(text) } else { file.write(text) }
-        case .syncNodesConfiguration: file.syncInBackground()
+            nodesKeeper.save(state, durably: durably)
+            state.handle(.canSave(nodesKeeper.canSave), at: now)
+        case .syncNodesConfiguration: nodesKeeper.syncInBackground()
         case .publishSlotMap:
             let (map, members) = (state.slotMap, state.redisMembers)
             port.redisMembers.withLock { $0 = members }
@@ -312,7 +372,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
                 offset.map(Int64.init(clamping:)) ?? .max,
                 ordering: .sequentiallyConsistent
             )
-        case .adoptSharedTable: keeper.adopt(state.sharedTable, on: node)
+        case .adoptSharedTable: keeper.adopt(state.sharedTable, patience: state.configuration.nodeTimeout / 3, on: node)
         case .sharingDidEnd(let number, let report): keeper.finish(number, with: report)
         case .log(let level, let text): node.log.write(Log.Level(level)) { text }
         case .record(let incident): timeline.add(incident, at: now)

@@ -57,6 +57,14 @@ extension Node {
         cluster?.tell { $0.state.handle(event, at: $0.now) }
     }
 
+    /// Records on the disk how current the data of this replica are, for an election after a restart.
+    func noteContactOnDisk() {
+        let status = replication.status
+        if status.isUpToDate { storage.noteFilesAreCurrent() }
+        guard status.upToDateAt != nil || status.divergence.intactOffset != nil else { return }
+        ContactStamp(configuration.current).store(status.upToDateAt.map(Clock.unixMilliseconds(ofSteady:)))
+    }
+
     func dropAllKeys() {
         core.post(
             .perform { executor in
@@ -126,11 +134,13 @@ extension Node {
             }
             let random = SeededGenerator(seed: seed)
             var state: ClusterState
+            var commitments: Commitments?
             nodesFile = file
             let bytes = try file.load()
             if !bytes.isEmpty {
                 let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: clusterConfiguration.usesTLS)
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
+                commitments = Commitments(state)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")
                 state.yieldAfterRestart(trustsFiles: configuration.savesEachChange && storage.hasManifest)
                 replication.writeQuorum.isYielding = state.isYielding
@@ -139,7 +149,15 @@ extension Node {
                 log.notice("No cluster configuration found, I'm \(state.myself.id)")
             }
             state.restore(sharedState.table.withLock { $0 })
-            return ClusterThread(node: self, port: port, file: file, state: state, clockOffset: offset, configuration)
+            return try ClusterThread(
+                node: self,
+                port: port,
+                file: file,
+                saved: commitments,
+                state: state,
+                clockOffset: offset,
+                configuration
+            )
         } catch let error as StartFailure {
             throw error
         } catch let error as SystemError {

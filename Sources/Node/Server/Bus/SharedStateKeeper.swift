@@ -10,28 +10,43 @@ internal import Synchronization
 
 /// Thread: the cluster's.
 struct SharedStateKeeper {
+    private final class LastFailure: Sendable { let reason = Mutex<String?>(nil) }
+
     private let file: SharedStateFile
-    /// The reason why the file is older than the table; nil if it is current.
-    private(set) var saveFailure: String?
+    private let disk: ClusterDisk
+    private let lastFailure = LastFailure()
     private var completions: [UInt64: (SharingReport) -> Void] = [:]
 
-    init(_ configuration: Configuration) { file = SharedStateFile(configuration) }
+    init(_ configuration: Configuration, _ disk: ClusterDisk) {
+        (file, self.disk) = (SharedStateFile(configuration), disk)
+    }
+
+    /// The reason why the file is older than the table; nil if it is current.
+    var saveFailure: String? {
+        (disk.hasFinished(.sharedState) ? lastFailure.reason.withLock { $0 } : "the disk does not answer").map(
+            Self.text
+        )
+    }
 
     /// Applies the table also if it cannot be saved, because a deleted user must lose its access in any case.
-    mutating func adopt(_ table: SharedTable, on node: Node) {
+    func adopt(_ table: SharedTable, patience: Duration, on node: Node) {
         save(table, node.log)
+        disk.wait(for: .sharedState, patience: patience.wholeMilliseconds)
         node.sharedState.table.withLock { $0 = table }
         if let apply = node.sharedState.apply.withLock({ $0 }) { node.core.post(.perform(apply), to: 0) }
     }
 
-    mutating func save(_ table: SharedTable, _ log: Log) {
-        do throws(SystemError) {
-            try file.save(table)
-            saveFailure = nil
-        } catch {
-            let failure = "The shared state is in force, but cannot be saved: \(error.reason)"
-            if exchange(&saveFailure, with: failure) == nil { log.warning(failure) }
+    func save(_ table: SharedTable, _ log: Log) {
+        disk.submit(.sharedState) { [file, lastFailure] in
+            var reason: String?
+            do throws(SystemError) { try file.save(table) } catch { reason = error.reason }
+            let former = lastFailure.reason.withLock { exchange(&$0, with: reason) }
+            if let reason, former == nil { log.warning(Self.text(reason)) }
         }
+    }
+
+    private static func text(_ reason: String) -> String {
+        "The shared state is in force, but cannot be saved: \(reason)"
     }
 
     mutating func expect(_ number: UInt64, _ completion: @escaping (SharingReport) -> Void) {

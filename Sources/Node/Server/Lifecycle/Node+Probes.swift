@@ -21,6 +21,10 @@ extension Node {
         // A replica writes its append-only file anew after a full synchronization, and cannot be stopped meanwhile.
         guard storage.appendOnlyFile.status.withLock({ !$0.isOn || $0.hasBase }) else { return false }
         guard !conditions.isReplica || replication.status.isUpToDate else { return false }
+        // The cluster's thread may be waiting for this disk, and then renews none of its answers.
+        guard lifecycle.diskWaits.milliseconds(for: .nodesFile) < configuration.current.watchdogMilliseconds else {
+            return false
+        }
         return cluster.map { $0.isReady.load(ordering: .relaxed) && conditions.slotMap?.health == .ok } ?? true
     }
 }

@@ -3,7 +3,7 @@
 package import ApusCluster
 internal import ApusColdValues
 internal import ApusCommands
-internal import ApusConfiguration
+package import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -190,6 +190,13 @@ package final class Replication: Sendable {
             let separation = if let roster { roster.separation(of: replica.claim) } else { alone }
             return separation.map { ThriftyQuorum.Candidate(id: id, separation: $0) }
         }
+    }
+
+    /// Whether a full copy for this replica must wait. One that stalls would fall behind again, and each copy slows the
+    /// clients. The shard needs it only if no other replica follows, or too few for the write quorum.
+    package func defersCopy(for claim: ReplicaClaim, _ configuration: Configuration) -> Bool {
+        cluster?.roster.withLock { $0.isStalling(claim) } == true
+            && offset(confirmedBy: max(1, configuration.replicaWriteQuorum, configuration.minReplicasToWrite)) != nil
     }
 
     /// Whether every online replica has confirmed `offset`.

@@ -34,7 +34,7 @@ struct ThriftyQuorum {
         /// Separation is worth no round trip that is longer than a batch: a nearer replica would confirm first anyway.
         var rank: (Int, Int, Int64, Int64) {
             let time = (roundTrip ?? batchMicroseconds) * (isChosen ? 3 : 4)
-            let worth = roundTrip ?? 0 > batchMicroseconds ? -1 : separation ?? 0
+            let worth = roundTrip ?? 0 > batchMicroseconds ? min(-1, separation ?? 0) : separation ?? 0
             return (probation == nil ? 0 : 1, -worth, time, id)
         }
     }

@@ -32,6 +32,7 @@ extension ClusterConfiguration {
         autopilot.replicaCount = configuration.autopilot.replicaCount
         autopilot.replacementDelay = .seconds(configuration.autopilot.replacementSeconds)
         autopilot.balancingDelay = .seconds(configuration.autopilot.balancingSeconds)
+        autopilot.replacesSickPrimaries = configuration.autopilot.replacesSickPrimaries
         allowsCrossSlot = configuration.singleShard.allowsCrossSlot
         sentinelName = configuration.singleShard.sentinelName
         let interval = configuration.clusterPingIntervalMilliseconds

@@ -24,6 +24,7 @@ package struct ClusterFigures: Sendable {
     package let ownEpoch: UInt64
     package let statistics: ClusterStatistics
     package let outlook: ShardOutlook
+    package let fitness: Fitness
 
     init(_ state: ClusterState) {
         for index in state.nodes.indices {
@@ -38,6 +39,7 @@ package struct ClusterFigures: Sendable {
         ownEpoch = state.nodes[state.myself.replicaOf ?? .myself].configEpoch
         statistics = state.statistics
         outlook = ShardOutlook(state)
+        fitness = state.fitness
     }
 
     package var healthySlotCount: Int { known.slotCount - suspected.slotCount - failed.slotCount }

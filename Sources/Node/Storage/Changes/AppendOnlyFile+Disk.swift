@@ -69,7 +69,9 @@ extension AppendOnlyFile {
             if status.withLock({ !$0.isOn && $0.writeError != nil }) { dropWrites() }
             while let step = disk.steps.first, !hasFailed {
                 do throws(SystemError) {
-                    try carryOut(step)
+                    try storage.lifecycle.diskWaits.during(.appendOnlyFile) { () throws(SystemError) in
+                        try carryOut(step)
+                    }
                     disk.steps.removeFirst()
                 } catch {
                     hasFailed = true
@@ -223,7 +225,7 @@ extension AppendOnlyFile {
     private func syncData(since start: Int64) -> Bool {
         status.withLock { $0.isSyncing = true }
         syncArchive()
-        let hasSucceeded = fdatasync(disk.file) == 0
+        let hasSucceeded = storage.lifecycle.diskWaits.during(.appendOnlyFile) { fdatasync(disk.file) == 0 }
         if !hasSucceeded { noteFailedSync() }
         let isSlow = Clock.monotonicNanoseconds() - start > 2 * Self.second
         status.withLock { ($0.isSyncing, $0.slowSyncCount) = (false, $0.slowSyncCount + (isSlow ? 1 : 0)) }

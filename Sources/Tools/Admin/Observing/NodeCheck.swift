@@ -72,6 +72,17 @@ struct NodeCheck {
         return ("\(text) Without its write quorum, it can also hold up reads (NOQUORUM).", "\(start). \(remedy).")
     }
 
+    /// The first step for a sick primary, with a space after it. It is empty if no fit replica can take the role.
+    private var handOver: String {
+        let signs: [FindingKind] = [.failedSave, .sickDisk, .stallingProcess]
+        let successor = survey.replicas(of: node.id).first { replica in
+            let kinds = replica.clusterInfo.values[Self.field]?.split(separator: ",") ?? []
+            return replica.isLinked && !signs.contains { kinds.contains($0.rawValue[...]) }
+        }
+        guard let successor, !node.line.slots.isEmpty else { return "" }
+        return "To give its role to a fit replica, run \(successor.address.clientCall("CLUSTER", "FAILOVER")). "
+    }
+
     private var meeting: String {
         let member = survey.witnesses.first { !$0.knows(node.id) }?.address
         return member?.clientCall("CLUSTER", "MEET", node.ip, node.address.port, node.line.busPort)
@@ -99,7 +110,7 @@ struct NodeCheck {
         let repair =
             "Make room on its disk, or repair it; its log has the reason. Then run \(address.clientCall(save))."
         return switch kind {
-        case .failingDisk: ("refuses writes (MISCONF), because it cannot write its files.", repair)
+        case .failingDisk: ("refuses writes (MISCONF), because it cannot write its files.", handOver + repair)
         case .failedSave: ("cannot write its files.", repair)
         case .failingArchive:
             (
@@ -137,6 +148,17 @@ struct NodeCheck {
                 "If it no longer runs, run \(toolCall("recover")) again."
             )
         case .slowDisk: ("delays writes, because its disk is too slow.", "Give it a faster disk, or add a shard.")
+        case .sickDisk:
+            (
+                "has a disk that hangs, is very slow or fails.",
+                handOver + "Repair the disk, or make room on it. Its log and the metrics `apus_disk_wait_seconds` and "
+                    + "`apus_disk_failing` name the files."
+            )
+        case .stallingProcess:
+            (
+                "runs only now and then, so its commands wait.",
+                handOver + "Give its machine more processor time or memory, and look for swapping and for CPU limits."
+            )
         case .outOfMemory:
             (
                 "refuses writes (OOM), because it has reached maxmemory and can evict no key.",
