@@ -71,6 +71,7 @@ class Fault(StrEnum):
     ROLLBACK = "rollback"
     SCRIPT_BURST = "script-burst"
     LONG_SCRIPTS = "long-scripts"
+    STRAIN = "strain"
     PLACE = "place"
     LEAVE = "leave"
     CONSUME = "consume"
@@ -140,9 +141,9 @@ OF_REGIONS = _named("switch promote lose-standby")
 #: These operations replace data or change the leading side, so only their own clients run meanwhile.
 WITHOUT_CLIENTS = _named("restore rollback") | DISASTERS | OF_REGIONS
 #: The manual promises nothing for these operations if a node fails meanwhile, or they make nodes fail themselves.
-WITHOUT_DISRUPTION = WITHOUT_CLIENTS | _named("move-keys abandon-move overfill renew-shard forget leave")
-ONLY_IN_LOCKSTEP = _named("power-loss blackout slow-node wrong-clock delay slow-disk hung-disk full-disk") | frozenset(
-    SECOND_FAULTS
+WITHOUT_DISRUPTION = WITHOUT_CLIENTS | _named("move-keys abandon-move overfill renew-shard forget leave strain")
+ONLY_IN_LOCKSTEP = frozenset(SECOND_FAULTS) | _named(
+    "strain power-loss blackout slow-node wrong-clock delay slow-disk hung-disk full-disk"
 )
 
 _SILENCES = _named("kill restart wipe lose-files old-files power-loss stop partition")

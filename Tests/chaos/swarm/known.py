@@ -35,27 +35,6 @@ def _known(summary: str, faults: str, features: str = "", **symptoms: str) -> Kn
 
 
 KNOWN_FAULTS = (
-    # Sick nodes
-    _known(
-        "A primary with a full disk keeps its role.",
-        "full-disk",
-        progress=r"after 30 s, a\d+ still stops its shard with a full disk",
-    ),
-    _known(
-        "A primary with a hung disk keeps its role.",
-        "hung-disk",
-        progress=r"after 30 s, a\d+ still stops its shard with a hung disk",
-    ),
-    _known(
-        "A primary that runs only now and then keeps its role.",
-        "limp",
-        progress=r"after 30 s, a\d+ still stops its shard with a process that runs only now and then",
-    ),
-    _known(
-        "A voter with a hung disk sends no heartbeats, so the failure of one more primary stops all shards.",
-        "hung-disk elsewhere",
-        progress=r"the healthy shard of a\d+ has taken no write for [\d.]+ s",
-    ),
     # Recovery
     _known(
         "The loss is not noticed if all nodes of a shard restart without their data files.",

@@ -15,7 +15,7 @@ from swarm.clients import ballast, documents
 from swarm.clients.random_commands import SCRATCH_DATABASE
 from swarm.deployment import HIDDEN_FLUSHDB
 from swarm.draw import BASE_BYTES, KB, MB
-from swarm.faults import consumers, disasters, leaving, members, placement, regions, scripts, topology
+from swarm.faults import consumers, disasters, leaving, members, placement, regions, scripts, strain, topology
 from swarm.faults.scene import Scene
 from swarm.findings import Check
 from swarm.site import Words
@@ -158,6 +158,7 @@ OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.ROLLBACK: rollback,
     Fault.SCRIPT_BURST: scripts.burst,
     Fault.LONG_SCRIPTS: scripts.long_scripts,
+    Fault.STRAIN: strain.strain,
     Fault.PLACE: placement.place,
     Fault.LEAVE: leaving.leave,
     Fault.CONSUME: consumers.consume,

@@ -13,7 +13,7 @@ from swarm.findings import Check
 from worlds.virtual import DiskCall
 
 #: So many of the faults of a primary last until its shard should have got over them.
-LASTING_SHARE = 0.15
+LASTING_SHARE = 0.3
 RELIEF_SECONDS = 10 * NODE_TIMEOUT_SECONDS
 #: The beginnings of the names of a node's files. The empty one stands for all.
 PARTS = ("", "", "", "appendonlydir", SPOOL, "nodes.conf", "tier")
@@ -39,7 +39,7 @@ def full_disk(scene: Scene, node: Server) -> None:
     part = scene.chance.choice(PARTS)
     scene.note(f"there is no room for {part}*")
     scene.effects.had_full_spool |= SPOOL.startswith(part)
-    # As in Redis, a replica that cannot write its log ends, and so does a node that cannot save nodes.conf.
+    # As in Redis, a replica that cannot write its log ends, and so does a node that cannot save a new claim.
     with node.restarted_after_errors():
         with scene.lockstep.full_disk(f"{node.folder}/{part}", free_bytes=scene.chance.randrange(20_000)):
             _last_or_stay(scene, node, "a full disk")
@@ -80,5 +80,6 @@ def _last_or_stay(scene: Scene, node: Server, sickness: str) -> None:
 def _require_relief(scene: Scene, node: Server, sickness: str) -> None:
     others = [each for each in scene.site.running if each not in scene.shard.members]
     entry = next(each for each in others if each.name not in scene.effects.failed_nodes)
-    if not takes_writes(entry, scene.hash_tag()):
+    # The autopilot replaces a sick primary once in ten minutes, which is longer than a run.
+    if "has resigned during the last ten minutes" not in node.log and not takes_writes(entry, scene.hash_tag()):
         scene.report(Check.PROGRESS, f"after {RELIEF_SECONDS} s, {node} still stops its shard with {sickness}")
