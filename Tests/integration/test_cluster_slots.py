@@ -5,8 +5,12 @@ a pair of the server under test and with a pair of Redis or Valkey. In the repli
 and ports by PA and PB.
 """
 
+import re
+import time
+
 import pytest
 
+from gateways import Repeater
 from nodes import wait_for_cluster
 from wire import Error, Null, command, wait_for
 
@@ -409,6 +413,24 @@ class TestOpenSlots:
 
         pair.give_back(*lost)
         first.call("FLUSHALL")
+
+    @pytest.mark.apus_only
+    def test_no_packet_is_handled_between_the_changes_of_a_transaction(self, start, workers):
+        """`redis-cli --cluster fix` takes a slot with DELSLOTS, ADDSLOTS and BUMPEPOCH in one MULTI. A claim of the
+        owner between them would win the slot back.
+        """
+        first, second = Pair(start, "apus", "--cluster-node-timeout", 4000, workers=workers)
+        change, look = ("CLUSTER", "SETSLOT", 3000, "STABLE"), ("CLUSTER", "INFO")
+        counts = []
+        with first.wire() as publisher, second.wire() as wire, Repeater(lambda _: publisher.call("PUBLISH", "c", "m")):
+            for _ in range(20):
+                began = time.monotonic()
+                replies = wire.pipeline([("MULTI",), change, look, *[change] * 10, look, ("EXEC",)])[-1]
+                if time.monotonic() - began < 0.5:  # The node waits no longer than that.
+                    counts.append([re.search(rb"messages_received:(\d+)", replies[at])[1] for at in (1, -1)])
+
+        assert all(earlier == later for earlier, later in counts), counts
+        assert counts[0] != counts[-1]
 
     def test_open_slots_remain_open_after_a_restart(self, start, workers):
         pair = Pair(start, "apus", workers=workers)

@@ -93,6 +93,7 @@ extension Call {
                 version: reply.version,
                 holdsWrites: holdsWrites,
                 isFromScript: executor.isInScript,
+                sequence: .init(client: session.id, isChange: isChange, continues: executor.precedesClusterCommand),
                 followUp: followUp,
                 body: body
             )

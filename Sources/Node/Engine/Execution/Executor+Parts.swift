@@ -22,6 +22,7 @@ extension Executor {
     public var session: Session? { frame.session }
     /// Whether the commands of a transaction or of a script are running.
     public var isInTransaction: Bool { frame.isInTransaction }
+    package var precedesClusterCommand: Bool { frame.precedesClusterCommand && !frame.isInScript }
     public var isInScript: Bool { frame.isInScript }
     /// See `CallContext.mayAskShards`.
     package var mayAskShards: Bool { frame.context?.mayAskShards == true }

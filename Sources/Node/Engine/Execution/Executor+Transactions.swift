@@ -88,6 +88,8 @@ extension Executor {
                 redirect(queued.command, session, refusal)
                 continue
             }
+            frame.precedesClusterCommand =
+                index + 1 < transaction.queued.count && transaction.queued[index + 1].command.group == .cluster
             performInside(queued.command, queued.arguments.arguments, session)
             if frame.tentative?.isAbandoned == true { return }
             if frame.takePauseRequest(), index + 1 < transaction.queued.count {

@@ -24,6 +24,8 @@ struct RunFrame {
     private(set) var isInScript = false
     /// Whether the running transaction must pause until another thread has written a part of its reply.
     private var mustPause = false
+    /// Whether the next command of the running transaction is about the cluster.
+    var precedesClusterCommand = false
     /// The reply of the running command, if other threads write a part of it.
     private(set) var lateReply: LateReply?
     /// The offset of the running command's reply.
@@ -84,7 +86,7 @@ struct RunFrame {
     // MARK: Transactions and scripts
 
     mutating func enterTransaction() { isInTransaction = true }
-    mutating func leaveTransaction() { isInTransaction = false }
+    mutating func leaveTransaction() { (isInTransaction, precedesClusterCommand) = (false, false) }
 
     /// Makes a client's transaction pause after the running command. Scripts and replayed transactions never pause.
     mutating func requestPause() { if isInTransaction, !isInScript, origin.isClient { mustPause = true } }

@@ -27,11 +27,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private lazy var network = BusNetwork(self, node, port, configuration)
     private let file: NodesFile
     private let disk: ClusterDisk
-    private var nodesKeeper: NodesFileKeeper
-    /// The replies that wait for a late save of nodes.conf.
-    private var lateReplies: [(request: ClusterRequest, reply: [UInt8], passesWorker: Bool)] = []
-    private var mail: [ClusterRequest] = []
-    private let reply = ReplyBuffer()
+    private(set) var nodesKeeper: NodesFileKeeper
+    private lazy var requests = ClusterRequestHandler(self)
     private var effects: [ClusterEffect] = []
     private var nodesText = NodesTextCache()
     let replies = ClusterReplyCache()
@@ -51,8 +48,6 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private let clockOffset: Int64
     /// The primary that this node copies; nil on a primary.
     private var source: ReplicationSource?
-    /// Whether an effect has given the first worker a task since the last request began.
-    private var hasBusyWorker = false
     private var tickCount = 0
     /// What `ClusterPort.servingIdentity` was last computed from.
     private var toldNames: (map: SlotMap, cluster: ClusterID?, node: NodeID)?
@@ -100,7 +95,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
 
     /// Carries out the first effects. Call this before the thread runs.
     func open() {
-        handleMessages()
+        requests.handleAll()
         settle()
         disk.wait(for: .save, patience: nil)
         file.sync()
@@ -111,8 +106,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     func start() -> Bool {
         node.lifecycle.start("cluster", interrupt: { [poller] in poller.wake() }) { [self] in
             run()
-            node.lifecycle.linger(handleMessages)
-            handleMessages()
+            node.lifecycle.linger(requests.handleAll)
+            requests.handleAll()
             network.closeAll()
         }
     }
@@ -121,7 +116,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         while !node.lifecycle.hasEnded {
             let monotonic = Clock.monotonicNanoseconds() / 1_000_000
             if monotonic >= nextTick { tick(monotonic) }
-            handleMessages()
+            requests.handleAll()
             settle()
             let longest = network.continueFlow()
             settle()
@@ -191,7 +186,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             carryOut(effect)
         }
         state.handle(.canSave(nodesKeeper.canSave), at: now)
-        if !lateReplies.isEmpty { sendLateReplies() }
+        requests.sendLateReplies()
         if file.hasReplacedFiles { disk.submit(.closing) { [file] in file.closeReplacedFiles() } }
         if tickCount % 20 == 0, source != nil { disk.submit(.contact) { [node] in node.noteContactOnDisk() } }
         guard tickCount % 10 == 0 else { return }
@@ -229,64 +224,6 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         state.handle(.changeOffset(UInt64(clamping: node.storage.changeLog.lastChangeOffset)), at: now)
         guard roleChangeCount == 0, let time = status.upToDateAt, offset >= status.catchUpOffset else { return }
         state.handle(.upToDate(now - .milliseconds(max(0, Clock.steadyMilliseconds() - time))), at: now)
-    }
-
-    /// Carries out the requests of workers. The effects of a request are carried out before its reply is sent. So a
-    /// reply passes through the first worker if that has to change the role or delete the keys.
-    private func handleMessages() {
-        port.mailbox.takeAll(swapping: &mail)
-        for request in mail {
-            (reply.version, hasBusyWorker) = (request.version, false)
-            let saveCount = nodesKeeper.saveCount
-            run(request)
-            settle()
-            if request.holdsWrites { node.core.conditions.change { $0.decisionCount -= 1 } }
-            if request.ticket != nil, nodesKeeper.isBehind, nodesKeeper.saveCount > saveCount {
-                lateReplies.append((request, reply.unsent.array, hasBusyWorker))
-            } else {
-                // After the end, the effects were not carried out.
-                let bytes = node.lifecycle.hasEnded ? Array("-ERR The node has stopped\r\n".utf8) : reply.unsent.array
-                finish(request, with: bytes, passesWorker: hasBusyWorker)
-            }
-            reply.clear()
-        }
-        mail.removeAll(keepingCapacity: true)
-    }
-
-    /// Takes a client's change back if it needs a save that cannot succeed.
-    private func run(_ request: ClusterRequest) {
-        let former = request.ticket != nil && nodesKeeper.isStuck ? state : nil
-        request.body(self, reply)
-        guard let former, nodesKeeper.hasNewCommitments(state), !nodesKeeper.hasNewCommitments(former) else { return }
-        state = former
-        reply.clear()
-        reply.error("MISCONF This change needs nodes.conf, which cannot be saved now")
-    }
-
-    private func sendLateReplies() {
-        guard !nodesKeeper.isBehind || nodesKeeper.isOverdue else { return }
-        let error = Array("-MISCONF The change is in force, but nodes.conf cannot be saved now\r\n".utf8)
-        for (request, reply, passesWorker) in exchange(&lateReplies, with: []) {
-            finish(request, with: reply, shownAs: nodesKeeper.isBehind ? error : nil, passesWorker: passesWorker)
-        }
-    }
-
-    private func finish(
-        _ request: ClusterRequest,
-        with reply: [UInt8],
-        shownAs error: [UInt8]? = nil,
-        passesWorker: Bool
-    ) {
-        guard let ticket = request.ticket else { return }
-        let answer: @Sendable () -> Void = { [core = node.core] in
-            core.post(.answer(ticket, error ?? reply), to: ticket.worker)
-        }
-        let followUp = reply.first == UInt8(ascii: "-") ? nil : request.followUp
-        guard followUp != nil || passesWorker else { return answer() }
-        // The first worker may be the one whose script waits for the reply.
-        if request.isFromScript { answer() }
-        let last: @Sendable () -> Void = { if !request.isFromScript { answer() } }
-        node.core.post(.perform { executor in followUp.map { $0(executor, last) } ?? last() }, to: 0)
     }
 
     // MARK: Effects
@@ -344,7 +281,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         case .send(let bytes, let link): network.send(bytes, on: link)
         case .dropKeys(let slots): node.core.dropKeys(of: slots, node.log)
         case .dropAllKeys:
-            hasBusyWorker = true
+            requests.noteTaskOfFirstWorker()
             node.dropAllKeys()
         case .deliver(let publication, let sharded):
             let wasDropping = exchange(&dropsMessages, with: !node.core.deliver(publication, sharded: sharded))
@@ -390,7 +327,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     }
 
     private func follow(_ source: ReplicationSource?) {
-        (self.source, hasBusyWorker) = (source, true)
+        self.source = source
+        requests.noteTaskOfFirstWorker()
         let usesTLS = configuration.tls.encryptsReplication
         let primary = source.map { SocketAddress(host: $0.ip, port: Int(usesTLS ? $0.tlsPort : $0.port)) }
         roleChangeCount += 1

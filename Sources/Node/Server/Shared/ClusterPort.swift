@@ -34,6 +34,18 @@ package protocol ClusterContext: AnyObject {
 
 /// Work for the cluster's thread.
 package struct ClusterRequest: Sendable {
+    /// The place of a request among those of its client.
+    package struct Sequence: Sendable {
+        let client: Int64
+        let isChange: Bool
+        /// Whether the client's transaction goes on with a CLUSTER command.
+        let continues: Bool
+
+        package init(client: Int64, isChange: Bool, continues: Bool) {
+            (self.client, self.isChange, self.continues) = (client, isChange, continues)
+        }
+    }
+
     /// Identifies the client that waits for the reply; nil if none is wanted.
     package let ticket: Ticket?
     /// The version of RESP for the reply.
@@ -42,6 +54,8 @@ package struct ClusterRequest: Sendable {
     package let holdsWrites: Bool
     /// Whether a script waits for the reply.
     let isFromScript: Bool
+    /// nil unless a client has asked.
+    let sequence: Sequence?
     /// Work for the first worker after `body` has succeeded. It calls `answer` when the client may get the reply.
     package var followUp: FollowUp?
     package let body: @Sendable (any ClusterContext, ReplyBuffer) -> Void
@@ -53,6 +67,7 @@ package struct ClusterRequest: Sendable {
         version: UInt8,
         holdsWrites: Bool,
         isFromScript: Bool = false,
+        sequence: Sequence? = nil,
         followUp: FollowUp? = nil,
         body: @escaping @Sendable (any ClusterContext, ReplyBuffer) -> Void
     ) {
@@ -60,6 +75,7 @@ package struct ClusterRequest: Sendable {
         self.version = version
         self.holdsWrites = holdsWrites
         self.isFromScript = isFromScript
+        self.sequence = sequence
         self.followUp = followUp
         self.body = body
     }
