@@ -3,13 +3,14 @@
 from collections.abc import Mapping
 
 import production_delays
+import production_failures as failures
 import production_peers
 from pages import Excerpt, PageTable
 
 RUN = "This run"
 PRODUCTION_RUN = "The run of the recommended set-up"
 #: The tables that `./bench --manual production` writes.
-PRODUCTION_TABLES = ("production-run", "peers", "production", "round-trips", "delays", "single-shard")
+PRODUCTION_TABLES = ("production-run", "peers", "production", "round-trips", "delays", "failures", "single-shard")
 PRODUCTION_CPU = "Production: CPU of all servers"
 PRODUCTION_TRIPS = "Production: round trips"
 SINGLE_SHARD_TRIPS = "A single-shard database: round trips"
@@ -149,6 +150,23 @@ PERFORMANCE = {
                     "p99",
                     "the slowest one when the replica that is fed first stalls",
                     "the same when it dies",
+                ),
+            )
+        ],
+    ),
+    "failures": PageTable(
+        ("", "Apus"),
+        [
+            Excerpt(
+                failures.TITLE,
+                ["Apus"],
+                same(
+                    failures.CRASH,
+                    failures.TWO_CRASHES,
+                    failures.FULL,
+                    failures.HUNG,
+                    failures.REPLACED,
+                    failures.UNANSWERED,
                 ),
             )
         ],

@@ -49,7 +49,7 @@ class Site:
         self.has_seen_oom = True
 
     def form(self) -> None:
-        """In real time, nodes meet with a long node timeout, within which a busy machine completes all TLS handshakes."""
+        """In real time, nodes meet with a long node timeout, in which a busy machine ends all TLS handshakes."""
         self.fleet.form()
         self.shorten_node_timeout()
 
