@@ -104,6 +104,48 @@ import Testing
         }
     }
 
+    @Test func `ends an election when it changes`() throws {
+        var failover = try FailoverCluster(seed: 1, primaries: 3, replicasEach: 1, nodeTimeout: .seconds(2))
+        for number in 0..<6 {
+            failover.cluster.configure(number) { ($0.isBusAuthenticated, $0.allNodesVote) = (true, true) }
+        }
+        failover.run(for: .seconds(10))
+        for number in 1..<6 { failover.cluster.slow(number, byMilliseconds: 20) }
+        failover.cluster.crash(0)
+        var candidate: Int?
+        for _ in 0..<2000 where candidate == nil {
+            failover.run(for: .milliseconds(5))
+            candidate = failover.cluster.running.first { failover.cluster[$0].failover.electionEpoch != nil }
+        }
+        let cluster = failover.cluster
+        let number = try #require(candidate)
+        let roll = cluster[number].nodes.roll
+        let smaller = try #require(roll.changed(to: Array(roll.voters.dropLast())))
+        var (state, effects) = (cluster[number], [ClusterEffect]())
+
+        RollExchange.adopt(smaller, &state.lease, &state.core)
+        state.settle(at: cluster.time(of: number), into: &effects)
+
+        #expect(state.failover.electionEpoch == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `has voters that wait after a restart for a replica that they have not heard`(isSilent: Bool) throws {
+        var cluster = cluster(of: 5)
+        if isSilent { cluster.crash(2) }
+        cluster.losePower(1)
+        cluster.start(1)
+        cluster.run(for: .seconds(1))
+        let primary = try #require(cluster[1].core.nodes.index(of: cluster[0].myself.id))
+        let shard = cluster[0].myself.shard
+        let terms = ElectionTerms(epoch: 99, reason: .renewal, shard: shard, transfers: [], knownEpochs: [])
+
+        #expect(VoteRules.hasPromisedLease(against: primary, terms, cluster[1].core) == isSilent)
+
+        cluster.run(for: .seconds(15))
+        #expect(!VoteRules.hasPromisedLease(against: primary, terms, cluster[1].core))
+    }
+
     @Test(arguments: [false, true])
     func `is overruled by an administrator only without a majority`(byForgetting: Bool) throws {
         var cluster = cluster(of: 3)
