@@ -10,6 +10,8 @@ struct RoutedKey {
     let database: Int
     /// Whether this is a cursor of CLUSTERSCAN, which only names a slot.
     let isCursor: Bool
+    /// Whether this is a shard channel, which is served in more states than a key.
+    let isChannel: Bool
     /// Whether the command moves or copies the key to another database.
     let changesDatabase: Bool
 }
@@ -59,10 +61,9 @@ struct SlotRouting {
     {
         let slot = keys[0].key.slot
         var traits: RequestTraits = []
-        let flags = session.flags(of: command)
-        if flags.contains(.write) { traits.insert(.write) }
+        if session.flags(of: command).contains(.write) { traits.insert(.write) }
         if session.isReadOnly { traits.insert(.readOnlyClient) }
-        if flags.contains(.pubsub) { traits.insert(.shardPubSub) }
+        if keys.allSatisfy(\.isChannel) { traits.insert(.shardPubSub) }
         if session.obstacles.contains(.asking) || session.router?.isAsking == true || command.flags.contains(.asking) {
             traits.insert(.asking)
         }
@@ -104,14 +105,14 @@ struct SlotRouting {
         var seen: Set<KeyName> = []
         var missing = 0
         for routed in keys
-        where seen.insert(KeyName(routed.key.bytes.array, in: routed.database)).inserted {
+        where !routed.isChannel && seen.insert(KeyName(routed.key.bytes.array, in: routed.database)).inserted {
             if !routed.isCursor, !exists(routed.key, in: routed.database) { missing += 1 }
         }
         return KeyPresence(distinctCount: seen.count, missingCount: missing)
     }
 
     private func routedKeys(of command: Command, _ arguments: Arguments, in database: Int) -> [RoutedKey] {
-        let isCursor = command.traits.contains(.hasCursorAsKey)
+        let (isCursor, isChannel) = (command.traits.contains(.hasCursorAsKey), command.flags.contains(.pubsub))
         // In Redis, DEBUG has no keys, so that each node shows its own copy.
         if command.flags.contains(.protected) { return [] }
         // The only numbers after the keys of MOVE and COPY are databases.
@@ -125,7 +126,15 @@ struct SlotRouting {
             // The target of MOVE or COPY counts in the selected database, unless it has another slot in its own.
             let database =
                 own == database || key.slot == executor.placement.slot(of: key.bytes, in: database) ? database : own
-            keys.append(RoutedKey(key: key, database: database, isCursor: isCursor, changesDatabase: changesDatabase))
+            keys.append(
+                RoutedKey(
+                    key: key,
+                    database: database,
+                    isCursor: isCursor,
+                    isChannel: isChannel,
+                    changesDatabase: changesDatabase
+                )
+            )
         }
         return keys
     }

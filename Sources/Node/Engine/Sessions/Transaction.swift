@@ -14,7 +14,7 @@ public final class Transaction {
     public private(set) var queued: [Queued] = []
     /// The calls of `ExecCondition`. They are known when EXEC has arrived.
     package private(set) var conditions: [Queued] = []
-    /// The flags of all queued commands together.
+    /// The flags of all queued commands together. They may restrict the transaction, but must exempt it from nothing.
     public private(set) var flags: CommandFlags = []
     /// The partitions that the queued commands need.
     fileprivate(set) var partitions = PartitionSet.none
