@@ -96,7 +96,12 @@ extension StreamCommands {
                 reader.replyPending(after: start, &output)
             }
             output.closeStream()
-            call.noteChange(ofKeyAt: index)
+            // The gateway signals only one consumer of a group, so the next one must learn of the rest.
+            if call.isObserved, start == .greatest, value.lastValidID > group.lastID {
+                call.noteChange(waking: call.key(index))
+            } else {
+                call.noteChange(ofKeyAt: index)
+            }
         }
         if output.close() { return }
         guard try request.waits(call) else { return call.reply.nullArray() }
@@ -277,7 +282,7 @@ private struct ReadRequest {
             let start = try start(of: index, in: value, call)
             replacements.append((idIndex(of: index), start.withText { $0.array }))
         }
-        return call.waits(
+        let waits = call.waits(
             for: keys,
             of: .stream,
             until: deadline,
@@ -285,6 +290,15 @@ private struct ReadRequest {
             tryingAgainAt: try nextClaim(call),
             replacing: replacements
         )
+        guard waits, call.host.isRouted else { return waits }
+        let streamWaits = try keys.map { index throws(CommandError) in try streamWait(for: index, call) }
+        call.waitRequest?.streamWaits = streamWaits
+        return true
+    }
+
+    private func streamWait(for index: Int, _ call: Call) throws(CommandError) -> StreamWait {
+        if isOfGroup { return leastIdle == nil ? .entriesOfGroup(call.arguments[group].array) : .anyChange }
+        return .entries(after: try start(of: index, in: call.find(call.key(index), as: StreamValue.self), call))
     }
 
     /// Waits as the command would. Otherwise replies with the last id of each stream.

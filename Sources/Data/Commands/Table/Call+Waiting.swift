@@ -22,6 +22,8 @@ public struct WaitRequest {
     public let retryTime: Int64?
     /// Arguments that are replaced before the next attempt: their positions and new texts.
     public let replacements: [(index: Int, text: [UInt8])]
+    /// One for each of `keys`, if they are streams.
+    package internal(set) var streamWaits: [StreamWait] = []
 }
 
 extension Call {

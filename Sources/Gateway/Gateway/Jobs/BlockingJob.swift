@@ -74,6 +74,8 @@ final class BlockingJob: GatewayJob {
     private var move: Move?
     private var hasTriedMove = false
     private var streamRead: AtomicStreamRead?
+    /// The way in which an XREADGROUP only asks.
+    private var peek: StreamPeek?
 
     init(_ request: ParsedRequest, _ client: Forwarder) {
         command = request.command
@@ -88,9 +90,13 @@ final class BlockingJob: GatewayJob {
         if groups.count > 1, client.gateway.settings.consistency == .strict || hasLimits, streamRead?.isDue != true {
             probe = command.groupProbe(for: request.arguments)
         }
-        let onlyAsks = client.isIdleConsumer && command.mayChangeAnything && command.routing != .allReady
-        for index in groups.indices { groups[index].onlyAsks = onlyAsks }
+        if command.routing == .allReady, streamRead == nil, client.gateway.topology.map.supports(.streamPeeks) {
+            peek = StreamPeek(request.arguments)
+        }
+        for index in groups.indices { groups[index].onlyAsks = client.isIdleConsumer && mayOnlyAsk }
     }
+
+    private var mayOnlyAsk: Bool { command.mayChangeAnything && (command.routing != .allReady || peek != nil) }
 
     private static func slots(of command: Command, _ arguments: Arguments, _ client: Forwarder) -> [Int] {
         let (topology, database) = (client.gateway.topology, client.session.database)
@@ -211,7 +217,7 @@ final class BlockingJob: GatewayJob {
             client.wake(at: gateway.now + 50)
         case .send(let member, var options):
             if client.isBlocked { options.waitedMilliseconds = UInt32(clamping: gateway.now - startTime) }
-            options.onlyWaits = move != nil || groups[index].onlyAsks
+            options.onlyWaits = move != nil || groups[index].onlyAsks && peek == nil
             let stream = gateway.link(to: member).openStream(for: client)
             stream.prepare(options)
             request(for: groups[index]).withBytes(stream.queue)
@@ -223,9 +229,8 @@ final class BlockingJob: GatewayJob {
     }
 
     private func request(for group: Group) -> [UInt8] {
-        let (buffer, owned) = (
-            ReplyBuffer(capacity: 256), OwnedArguments(probe ?? streamRead?.peekRequest(for: words) ?? words)
-        )
+        let question = streamRead?.peekRequest(for: words) ?? (group.onlyAsks ? peek?.request(for: words) : nil)
+        let (buffer, owned) = (ReplyBuffer(capacity: 256), OwnedArguments(probe ?? question ?? words))
         if let layout {
             layout.write(owned.arguments, keys: group.keys, to: buffer)
         } else {
@@ -282,6 +287,9 @@ final class BlockingJob: GatewayJob {
                     if !wasTrying { deadline = .min }  // CLIENT UNBLOCK has ended the wait of the remote session.
                 } else if probe == nil, streamRead != nil {
                     streamRead?.noteEntries()
+                    retries = Retries(at: gateway.now)
+                    return finish(index, as: .untried)
+                } else if probe == nil, peek != nil, exchange(&groups[index].onlyAsks, with: false) {
                     retries = Retries(at: gateway.now)
                     return finish(index, as: .untried)
                 } else if probe == nil {
@@ -353,6 +361,8 @@ final class BlockingJob: GatewayJob {
     private func beginWaiting(_ index: Int, _ milliseconds: Int64?, _ replacements: [Int: [UInt8]], _ gateway: Gateway)
     {
         groups[index].state = .waiting
+        // The wait may have to be repeated on a node that fails, too.
+        groups[index].onlyAsks = mayOnlyAsk
         retries = Retries(at: gateway.now)
         groups[index].stream?.owesWork = false
         if deadline == nil { setDeadline(after: milliseconds) }

@@ -3,7 +3,7 @@
 //
 // Each change of a list or sorted set signals one client, so that a hundred waiting workers do not all ask for
 // one element. Its pop is a change too, which signals the next if elements are left. The client may also not
-// come. So the next one looks again after a moment.
+// come. So the next one looks again after a moment. The consumers of a stream's group form such a line, too.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -14,23 +14,41 @@ extension Executor {
     /// How long a client has for the element that it was told of.
     private static let claimMilliseconds: Int64 = 50
 
-    /// Signals a client whose key has changed, unless it is behind another one. Returns whether the wait has
-    /// ended.
-    ///
-    /// - Parameter earlierCount: the clients that this change has reached.
-    func signal(_ wait: Wait, earlierCount: inout Int) -> Bool {
+    /// The clients that one change has reached, for each line in which they wait.
+    struct SignalCounts {
+        fileprivate var ofKey = 0
+        fileprivate var ofGroups: [[UInt8]: Int] = [:]
+    }
+
+    /// Signals a client whose key has changed, if that concerns it, and it is not behind another one. Returns whether the
+    /// wait has ended.
+    func signal(_ wait: Wait, of key: Key, _ awaited: AwaitedKey, _ counts: inout SignalCounts) -> Bool {
         guard !wait.hasEnded else { return false }
-        defer { earlierCount += 1 }
-        // All readers of a stream may want the same entry.
-        guard earlierCount == 0 || wait.type == .stream else {
+        guard wait.type == .stream else { return signal(wait, earlierCount: &counts.ofKey) }
+        for item in wait.items where item.key == awaited {
+            switch item.streamWait?.news(of: key, in: awaited.database, call) ?? .forAll {
+            case .nothing: continue
+            case .forAll: return signalAtOnce(wait)
+            case .forOne(let group): return signal(wait, earlierCount: &counts.ofGroups[group, default: 0])
+            }
+        }
+        return false
+    }
+
+    private func signal(_ wait: Wait, earlierCount: inout Int) -> Bool {
+        guard earlierCount == 0 else {
             let time = now + Self.claimMilliseconds
             if earlierCount == 1 { post(.perform { $0.setRetryTime(time, of: wait) }, to: wait.session.worker) }
+            earlierCount += 1
             return false
         }
-        guard wait.beginTrying() else {
-            earlierCount -= 1
-            return false
-        }
+        guard signalAtOnce(wait) else { return false }
+        earlierCount = 1
+        return true
+    }
+
+    private func signalAtOnce(_ wait: Wait) -> Bool {
+        guard wait.beginTrying() else { return false }
         wait.endTrying(isServed: true)
         post(.served(wait, reply: wait.signal?.reply, ticks: 0), to: wait.session.worker)
         unlist(.wait(wait))
@@ -40,7 +58,7 @@ extension Executor {
     /// Lets the other waits look at the keys of a client that has left, because it may have been the next in
     /// line. The partitions must be locked.
     func passOnSignal(of wait: Wait) {
-        guard wait.onlySignals, wait.type != .stream else { return }
+        guard wait.onlySignals else { return }
         for item in wait.items { core.observers[item.partition].waits.makeReady(item) }
     }
 

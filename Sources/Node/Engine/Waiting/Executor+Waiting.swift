@@ -90,11 +90,11 @@ extension Executor {
             guard core.partitions.partition(ofSlot: key.slot) == partition else { return }
             let keyspace = call.keyspace(of: key)
             let type = { keyspace.lookUpKey(key, in: item.key.database)?.type }
-            var (index, present, signalCount) = (0, type(), 0)
+            var (index, present, signalCounts) = (0, type(), SignalCounts())
             while let wait = core.observers[partition].waits.wait(at: index, for: item.key, isGone: present == nil) {
                 if present == wait.type || wait.alsoOnDeletion, !isMisplaced(wait),
                     wait.onlySignals
-                        ? signal(wait, earlierCount: &signalCount)
+                        ? signal(wait, of: key, item.key, &signalCounts)
                         : tryAgain(wait, item, in: partition, isGone: present != wait.type)
                 {
                     present = type()

@@ -22,6 +22,8 @@ public final class Wait: Timed, @unchecked Sendable {
         let key: AwaitedKey
         let bytes: [UInt8]
         let partition: Int
+        /// Set for a stream of a remote session.
+        var streamWait: StreamWait?
     }
 
     /// A thread must claim a wait before it serves or ends it, so that no element is taken for a client that has gone.
@@ -88,7 +90,12 @@ public final class Wait: Timed, @unchecked Sendable {
         items = request.keys.map { index in
             let key = partitions.key(arguments[index], in: session.database)
             let awaited = AwaitedKey(database: session.database, hash: key.hash)
-            return Item(key: awaited, bytes: key.bytes.array, partition: partitions.partition(ofSlot: key.slot))
+            return Item(
+                key: awaited,
+                bytes: key.bytes.array,
+                partition: partitions.partition(ofSlot: key.slot),
+                streamWait: request.streamWaits.isEmpty ? nil : request.streamWaits[index - request.keys.lowerBound]
+            )
         }
         var needed = PartitionSet.none
         command.forEachKey(in: arguments) { index in
