@@ -2,6 +2,9 @@
 //
 // A handshake takes about a millisecond of CPU, and anybody can ask for one. So workers and the cluster's thread get an
 // incoming TLS connection only when its handshake is complete.
+//
+// Nearly all of that CPU goes into the answer to the first bytes. So these wait in a queue, and all other events come
+// first. In a storm, the newest are answered first, because the oldest clients are about to give up.
 
 internal import ApusConfiguration
 internal import ApusEngine
@@ -10,6 +13,8 @@ internal import Glibc
 
 /// Memory: owns each descriptor until its handshake is complete. Thread: its own, except for `accept`.
 final class HandshakeThread: @unchecked Sendable {
+    private enum Stage: Sendable { case silent, queued, begun }
+
     private struct Handshake: Sendable {
         let file: Int32
         let tls: TLSConnection
@@ -17,9 +22,12 @@ final class HandshakeThread: @unchecked Sendable {
         let deadline: Int64
         let limit: Int
         let done: @Sendable (Transport) -> Void
+        var stage = Stage.silent
     }
 
     private static let timeoutMilliseconds: Int64 = 10_000
+    /// A storm begins when the first handshake of the queue has waited so long.
+    private static let stormMilliseconds: Int64 = 250
 
     private let credentials: CredentialStore
     private let log: Log
@@ -29,6 +37,8 @@ final class HandshakeThread: @unchecked Sendable {
     private var handshakes: [Poller.Token: Handshake] = [:]
     private var oldestToken: Poller.Token = 1
     private var nextToken: Poller.Token = 1
+    /// The handshakes whose first bytes have arrived, with the time of that. Some may have ended.
+    private var queue: ArraySlice<(token: Poller.Token, time: Int64)> = []
     /// The most handshakes that may be incomplete.
     private var limit = 0
 
@@ -73,12 +83,35 @@ final class HandshakeThread: @unchecked Sendable {
             mail.forEach(begin)
             mail.removeAll(keepingCapacity: true)
             dropOldest()
-            let count = poller.wait(milliseconds: !mailbox.prepareToSleep() ? 0 : handshakes.isEmpty ? -1 : 500)
+            let maySleep = queue.isEmpty && mailbox.prepareToSleep()
+            let count = poller.wait(milliseconds: !maySleep ? 0 : handshakes.isEmpty ? -1 : 500)
             mailbox.didWake()
             for index in 0..<count {
-                if let event = poller.event(at: index) { advance(event.token) }
+                if let (token, readiness) = poller.event(at: index) { handle(token, readiness) }
             }
+            answerNext()
         }
+    }
+
+    private func handle(_ token: Poller.Token, _ readiness: Poller.Readiness) {
+        guard let stage = handshakes[token]?.stage else { return }
+        guard stage != .begun else { return advance(token) }
+        guard !readiness.contains(.peerClosed), !readiness.contains(.failed) else {
+            return drop(token, because: "the client has left")
+        }
+        guard stage == .silent, readiness.contains(.readable) else { return }
+        handshakes[token]?.stage = .queued
+        queue.append((token, Clock.coarseMonotonicMilliseconds()))
+    }
+
+    private func answerNext() {
+        while let first = queue.first, handshakes[first.token] == nil { queue.removeFirst() }
+        while let last = queue.last, handshakes[last.token] == nil { queue.removeLast() }
+        guard let first = queue.first else { return queue = [] }
+        let isStorm = Clock.coarseMonotonicMilliseconds() - first.time > Self.stormMilliseconds
+        let token = isStorm ? queue.removeLast().token : queue.removeFirst().token
+        handshakes[token]?.stage = .begun
+        advance(token)
     }
 
     private func begin(_ handshake: Handshake) {
