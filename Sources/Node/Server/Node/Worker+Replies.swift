@@ -173,7 +173,7 @@ extension Worker {
             guard count > 0 else {
                 if count < 0, errno == EINTR { continue }
                 if count < 0, errno == EAGAIN { return 0 }
-                return client.hasDeferredRequests ? bytes.count : nil
+                return outlivesBrokenConnection(client) ? bytes.count : nil
             }
             traffic.noteWrite(byteCount: count)
             client.sentByteCount &+= Int64(count)
@@ -181,6 +181,16 @@ extension Worker {
             if !client.sendsChanges { client.lastInteraction = executor.now }
             return count
         }
+    }
+
+    /// A request of the gateway may be with a job, or still in the socket. So only the end of the input closes such a client.
+    @inline(never)
+    private func outlivesBrokenConnection(_ client: Client) -> Bool {
+        guard client.forwarder != nil, !client.obstacles.contains(.closing) else { return client.hasDeferredRequests }
+        if !client.isPeerClosed { client.peerDidClose() }
+        client.isReadable = true
+        makeReady(client)
+        return true
     }
 
     /// Whether the replies of the run and the pending ones exceed `outputByteLimit`. This includes bytes that the
