@@ -171,12 +171,23 @@ public final class TransactionTable: Sendable {
         return true
     }
 
-    public func keep(replies: [UInt8], of id: TransactionID, _ participant: ParticipantID, at now: Int64) {
-        state.withLock { $0.keptReplies.keep(replies, of: id, participant, at: now) }
+    public func keep(
+        replies: [UInt8],
+        showing readKeys: [[UInt8]] = [],
+        of id: TransactionID,
+        _ participant: ParticipantID,
+        at now: Int64
+    ) {
+        let entry = KeptReplies.Entry(participant: participant, bytes: replies, readKeys: readKeys, time: now)
+        state.withLock { $0.keptReplies.keep(entry, of: id) }
     }
 
     public func keptReplies(of id: TransactionID, _ participant: ParticipantID) -> [UInt8]? {
-        state.withLock { $0.keptReplies.replies(of: id, participant) }
+        state.withLock { $0.keptReplies.entry(of: id, participant)?.bytes }
+    }
+
+    func keysOfKeptReplies(of id: TransactionID, _ participant: ParticipantID) -> [[UInt8]] {
+        state.withLock { $0.keptReplies.entry(of: id, participant)?.readKeys ?? [] }
     }
 
     // MARK: As a home

@@ -28,6 +28,13 @@ struct Completion {
 
     var ownStatements: [Statement] { statements + effects }
 
+    /// The keys whose values a client may cache after the replies.
+    var readKeys: [[UInt8]] {
+        statements.filter { $0.command.flags.contains(.readonly) }.flatMap { statement in
+            statement.command.allKeyPositions(in: statement.words.arguments).map { statement.words.arguments[$0].array }
+        }
+    }
+
     /// Whether `run` takes its time from the intent and the decision alone, as a later run would.
     func ignoresOwnClock(decidedAt time: Int64, _ shard: ShardAccess) -> Bool {
         intent.effects != nil || max(time, intent.time) <= shard.unixTime

@@ -43,7 +43,8 @@ extension Participant {
         completion.run(decidedAt: request.time, session, shard)
         // A script has no replies, but its client must learn that its messages are not lost.
         if prepared.intent.effects?.messages.isEmpty != true, !request.isForClient, !shard.reply.hasOverflowed {
-            table.keep(replies: shard.reply.bytes(since: start).array, of: request.id, participant, at: shard.now)
+            let replies = shard.reply.bytes(since: start).array
+            table.keep(replies: replies, showing: completion.readKeys, of: request.id, participant, at: shard.now)
             shard.reply.rewind(to: start)
         }
         // A successor that lacks this commit has the intent, and must make the changes that the client is told of.
@@ -89,6 +90,8 @@ extension Participant {
             request.isForClient
         {
             replies.withBytes(shard.reply.append)
+            // They may have changed since, so the client must not cache them.
+            shard.invalidate(table.keysOfKeptReplies(of: request.id, request.writeSet.participant), for: session)
             return .done
         }
         let traits: RequestTraits = request.isAsking ? [.write, .asking] : .write

@@ -190,6 +190,11 @@ package struct ShardAccess {
         withKey(name) { executor.tracker.remember($0, for: session.sessionAddress) }
     }
 
+    /// Tells a tracking session to forget keys that another session has read for it.
+    package func invalidate(_ keys: [[UInt8]], for session: Session) {
+        if session.tracking?.remembersKeys == true, !keys.isEmpty { session.router?.track(.invalidated(keys)) }
+    }
+
     /// Lets indexes read a key again after a raw change.
     package func reindex(_ key: Key, in database: Int) {
         if executor.observers(of: key).hasFeatures { executor.report(.written, of: key, database: database) }
