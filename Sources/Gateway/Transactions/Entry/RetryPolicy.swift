@@ -53,9 +53,11 @@ struct RetryPolicy {
     private let start: Int64
     /// The outcome if the time ends before the next answer.
     private var lastFailure: TransactionOutcome?
+    private let suitsHashTags: Bool
 
-    init(_ context: CoordinatorContext, at now: Int64) {
+    init(_ context: CoordinatorContext, suitsHashTags: Bool = true, at now: Int64) {
         self.context = context
+        self.suitsHashTags = suitsHashTags
         start = now
     }
 
@@ -83,7 +85,9 @@ struct RetryPolicy {
             return if case .timeout = outcome { .end(lastFailure ?? outcome) } else { .end(outcome) }
         case .unavailable(let reason), .connecting(let reason): return pause(after: .timeout(reason: reason), at: now)
         case .tooLarge(let node):
-            guard !hints.homes.contains(node) else { return .end(context.copyLimitOutcome) }
+            guard !hints.homes.contains(node) else {
+                return .end(context.copyLimitOutcome(suitsHashTags: suitsHashTags))
+            }
             hints.homes.append(node)
         case .failedCalls(let numbers): hints.awaitedCalls.add(failed: numbers)
         case .lostTurn: break
@@ -121,7 +125,7 @@ struct RetryPolicy {
             }
             for key in keys { hints.departures[key] = target }
         case .outOfMemory: hints.isOutOfMemory = true
-        case .tooLarge: return .end(context.copyLimitOutcome)
+        case .tooLarge: return .end(context.copyLimitOutcome(suitsHashTags: suitsHashTags))
         case .brokenWatch: return .end(.brokenWatch)
         case .refused(let error): return .end(.refused(error))
         case .later(let reason, let isError):

@@ -34,7 +34,7 @@ package final class TransactionCoordinator {
         self.shard = shard
         self.context = context
         self.transport = transport
-        policy = RetryPolicy(context, at: transport.now)
+        policy = RetryPolicy(context, suitsHashTags: request.suitsHashTags(under: shard.placement), at: transport.now)
     }
 
     /// Whether no home has been asked to decide the present attempt.

@@ -35,6 +35,19 @@ public struct TransactionRequest {
     /// Whether it is a batch of a standby, whose source has run the commands already.
     var isBatch: Bool { commands.first?.command.traits.contains(.beginsBatch) == true }
 
+    /// Whether the names of the keys decide their shards, as they do not in a single-shard database.
+    func suitsHashTags(under placement: Placement) -> Bool {
+        guard placement != .spread else { return true }
+        var (selected, areSpread) = (database, placement.slot(ofDatabase: database) == nil)
+        for (command, words) in commands {
+            command.forEachKey(in: words.arguments, selected: selected, databaseCount: databaseCount) { _, database in
+                areSpread = areSpread && placement.slot(ofDatabase: database) == nil
+            }
+            selected = command.database(after: words.arguments, selected: selected, of: databaseCount)
+        }
+        return areSpread
+    }
+
     /// Notes that no shard has tried the request, so that its scripts may not need this path.
     package mutating func allowReturnToShard() {
         mayReturnToShard =
@@ -93,10 +106,13 @@ public final class CoordinatorContext {
     /// Steps and conflicts may take a second, even if the timeout for a primary is shorter.
     var patienceMilliseconds: Int64 { max(timeoutMilliseconds, 1000) }
 
-    var copyLimitOutcome: TransactionOutcome {
+    /// - Parameter suitsHashTags: see `TransactionRequest.suitsHashTags`.
+    func copyLimitOutcome(suitsHashTags: Bool) -> TransactionOutcome {
         .unsupported(
             "ERR The command needs more than \(copyByteLimit) bytes of values from other shards (gateway-copy-limit). "
-                + "Give its keys the same hash tag, or raise the limit"
+                + (suitsHashTags
+                    ? "Give its keys the same hash tag, or raise the limit"
+                    : "Raise the limit, or copy the value with DUMP and RESTORE")
         )
     }
 
