@@ -106,6 +106,12 @@ package final class Gateway {
         for forwarder in forwarders.valuesByKey { forwarder.topologyDidChange(hasNewOwners: hasNewOwners) }
     }
 
+    /// The slot for commands on data that name no key.
+    func homeSlot(for flags: CommandFlags, in database: Int) -> Int {
+        flags.contains(.runsScript) && executor.core.memory.room < 0
+            ? topology.foreignHomeSlot(in: database) : topology.homeSlot(in: database)
+    }
+
     /// Closes records of transactions across shards.
     package func recover(_ inDoubt: [Recovery.InDoubt]) {
         recovery = recovery ?? NodeJob(RecoveryJob(seed: seed), as: .ofNode, self)

@@ -107,7 +107,8 @@ final class TransactionJob: GatewayJob {
             requests.unsent,
             count: transaction.queued.count + 2,
             as: TransactionCommands.exec,
-            slots: slots.isEmpty ? [topology.homeSlot(in: facts.database)] : slots.sorted(),
+            slots: slots.isEmpty
+                ? [client.gateway.homeSlot(for: transaction.flags, in: facts.database)] : slots.sorted(),
             writes: writes
         )
     }
