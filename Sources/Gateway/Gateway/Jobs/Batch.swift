@@ -8,7 +8,7 @@
 //   In a single-shard database it does not wait, and a lost read before a write fails with that write.
 // - After a redirect, a lost stream or a new slot map, the batch sends one part at a time. Before that, all parts of a
 //   slot use one stream, whose remote session drops everything after a redirect. So no part overtakes one with the same
-//   key.
+//   key. In a single-shard database, the rest travels together again once the owner has answered, in growing windows.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -82,6 +82,9 @@ final class Batch: GatewayJob {
     /// All parts before this one were sent.
     private var nextPart = 0
     private var inFlight = InFlight()
+    /// The parts that may leave together, and the first one that must wait for their replies. A redirect makes a remote
+    /// session drop all later requests, so a long pipeline would cost the square of its length in a slot that is open.
+    private var window = (count: Int.max, end: Int.max)
 
     func begin(with topology: Topology, at now: Int64) {
         assert(lanes.isEmpty && plan.parts.isEmpty && inFlight.isEmpty)
@@ -101,7 +104,8 @@ final class Batch: GatewayJob {
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
         let isDone = exchangeParts(client, early: reply)
-        guard isDone || hasFailedWrite || client.replyByteCount > Self.heldByteLimit else { return false }
+        let heldByteLimit = plan.leavesWhole ? 0 : Self.heldByteLimit
+        guard isDone || hasFailedWrite || client.replyByteCount > heldByteLimit else { return false }
         // Large replies leave in portions, so that they are not in memory twice.
         guard writeFinished(to: reply, byteLimit: Self.heldByteLimit, client.gateway) else {
             client.alert()
@@ -134,7 +138,7 @@ final class Batch: GatewayJob {
         if !inFlight.isEmpty { inFlight = InFlight() }
         requiredStream = nil
         topology = nil
-        (nextPart, hasFailedWrite) = (0, false)
+        (nextPart, hasFailedWrite, window) = (0, false, (.max, .max))
         client.gateway.giveBack(self)
     }
 
@@ -150,6 +154,7 @@ final class Batch: GatewayJob {
             spansShards = retries != nil || !beginRound(plan.parts.indices, client)
             if spansShards { return true }
         }
+        if inFlight.isEmpty, nextPart >= window.end { openWindow(count: 8 * window.count) }
         if retries == nil, nextPart < plan.parts.count { sendTogether(client, early) }
         if retries != nil, inFlight.isEmpty { sendAlone(client, early) }
         for lane in lanes.indices where lanes[lane].first >= 0 { lanes[lane].stream.flush() }
@@ -161,6 +166,7 @@ final class Batch: GatewayJob {
     private func sendTogether(_ client: Forwarder, _ early: ReplyBuffer?) {
         let (map, isStrict) = (client.gateway.topology.map, plan.isStrict)
         while nextPart < plan.parts.count {
+            guard nextPart < window.end else { return }
             let part = plan.parts[nextPart]
             if client.repeatsReads, nextPart >= readEnd {
                 guard inFlight.isEmpty else { return }
@@ -188,6 +194,18 @@ final class Batch: GatewayJob {
             send(on: lane, RemoteOptions(), client)
         }
         if nextPart < plan.parts.count { retries = Retries(at: progressTime) }
+    }
+
+    private func openWindow(count: Int) { window = (min(count, plan.parts.count), nextPart + count) }
+
+    /// Ends the sending of single parts if the node that has answered the last one owns the whole database.
+    private func resume(after stream: LinkStream, _ gateway: Gateway) {
+        let present = gateway.topology
+        guard plan.leavesWhole, nextPart < plan.parts.count, present.placement == plan.placement,
+            present.owner(of: plan.parts[nextPart].slot) == stream.node, plan.parts[nextPart...].allSatisfy(\.isUnsent)
+        else { return }
+        (retries, topology, openSlot) = (nil, present, nil)
+        openWindow(count: 16)
     }
 
     private func sendAlone(_ client: Forwarder, _ early: ReplyBuffer?) {
@@ -367,7 +385,9 @@ final class Batch: GatewayJob {
                 removeFirst(of: lane)
                 progressTime = gateway.now
                 // While several parts are on their way, the retries belong to one that has failed.
-                if retries != nil, inFlight.isEmpty, nextPart == index + 1 { retries = Retries(at: progressTime) }
+                guard retries != nil, inFlight.isEmpty, nextPart == index + 1 else { break }
+                retries = Retries(at: progressTime)
+                resume(after: stream, gateway)
             case .notice(.redirect(let redirect)): follow(redirect, on: lane, gateway)
             case .notice: stream.abandon(because: "a node has sent an unexpected notice")
             case .end(let ending): recover(from: ending, on: lane, gateway)
@@ -460,7 +480,7 @@ final class Batch: GatewayJob {
     {
         let end = min(end, round?.acceptedEnd ?? plan.parts.count)
         // After a retry, the replies in a stream may have another order than their commands.
-        let mayDiscard = kind == .pipeline && retries == nil && crossShardJob == nil
+        let mayDiscard = kind == .pipeline && (retries == nil || plan.leavesWhole) && crossShardJob == nil
         return replies.write(plan, before: end, to: output, byteLimit: byteLimit, mayDiscard: mayDiscard, gateway) {
             lanes[$0].stream
         }
