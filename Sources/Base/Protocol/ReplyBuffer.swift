@@ -81,6 +81,17 @@ public final class ReplyBuffer {
         unsafe base = UnsafeMutableRawPointer(apus_allocate(capacity))
     }
 
+    /// Replaces the block of an empty buffer with a small one, so that a buffer at rest costs nearly nothing.
+    @inline(__always)
+    package func shrinkIfEmpty() {
+        guard capacity > Self.restingCapacity, isEmpty else { return }
+        unsafe apus_free(base, capacity)
+        (sent, filled, capacity) = (0, 0, Self.restingCapacity)
+        unsafe base = UnsafeMutableRawPointer(apus_allocate(capacity))
+    }
+
+    package static var restingCapacity: Int { 128 }
+
     /// Drops the content, as if the limit was exceeded.
     public func overflow() {
         hasOverflowed = true

@@ -1,5 +1,5 @@
-// Keys that must neither expire nor be evicted, because a transaction across shards has reserved them, and slots whose
-// keys are removed only by commands.
+// Keys that must neither expire nor be evicted, because a transaction across shards or MIGRATE has reserved them, and
+// slots whose keys are removed only by commands.
 
 public import ApusProtocol
 internal import Synchronization
@@ -8,6 +8,13 @@ internal import Synchronization
 ///
 /// Memory: owns `filter`. Thread: any. A key is pinned while its partition is locked.
 @safe public final class PinnedKeys: Sendable {
+    public enum SparingReason: Sendable {
+        /// The source of a slot that moves key by key may still serve a key of which this node has a copy.
+        case importing
+        /// The target of a hand-over may own the keys already.
+        case handOver
+    }
+
     private static let filterCellCount = 1 << 14
 
     private let counts = Mutex(HashCounts())
@@ -17,7 +24,7 @@ internal import Synchronization
     )
     private let hasKeys = Atomic<Bool>(false)
     private let unlistedCount = Atomic<Int>(0)
-    private let sparedSlots = Mutex<Set<Int>>([])
+    private let sparedSlots = Mutex<[SparingReason: Set<Int>]>([:])
     private let hasSparedSlots = Atomic<Bool>(false)
     fileprivate let firstDelayedExpiry = Atomic<Int64>(.max)
     fileprivate let delayedDatabases = Atomic<UInt64>(0)
@@ -50,17 +57,17 @@ internal import Synchronization
         firstDelayedExpiry.store(time ?? .max, ordering: .releasing)
     }
 
-    /// Keeps eviction, active expiry and scans from removing keys and fields of these slots, and of no others.
-    /// A command still removes an expired key that it names.
-    public func spare(slots: Set<Int>) {
+    /// Keeps eviction, active expiry and scans from removing keys and fields of these slots, in place of the former
+    /// ones for this reason. A command still removes an expired key that it names.
+    public func spare(slots: Set<Int>, for reason: SparingReason = .importing) {
         sparedSlots.withLock { spared in
-            spared = slots
-            hasSparedSlots.store(!slots.isEmpty, ordering: .releasing)
+            spared[reason] = slots.isEmpty ? nil : slots
+            hasSparedSlots.store(!spared.isEmpty, ordering: .releasing)
         }
     }
 
     fileprivate func spares(slot: Int) -> Bool {
-        hasSparedSlots.load(ordering: .acquiring) && sparedSlots.withLock { $0.contains(slot) }
+        hasSparedSlots.load(ordering: .acquiring) && sparedSlots.withLock { $0.values.contains { $0.contains(slot) } }
     }
 
     fileprivate func contains(_ hash: @autoclosure () -> UInt64) -> Bool {

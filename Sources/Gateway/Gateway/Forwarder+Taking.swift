@@ -23,7 +23,7 @@ extension Forwarder {
 
     private func runUnanswered(_ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
         let executor = gateway.executor
-        if hasPublished, executor.broker.isCongested {
+        if hasPublished, executor.broker.isCongested(for: session) {
             executor.forgetLastRun()
             return (0, .postponed(.busy))
         }

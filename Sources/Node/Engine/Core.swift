@@ -63,6 +63,7 @@ public final class Core: @unchecked Sendable {
     /// Only `StandbyShard` changes these two. The second is that of the running batch.
     let standbyCell = Mutex(StandbyRecord())
     let nextStandbyRecord = Mutex<StandbyRecord?>(nil)
+    package let busInterest = BusInterest()
     package let pinnedKeys: PinnedKeys
     let workspaces: Workspaces
     /// The messages for each worker.

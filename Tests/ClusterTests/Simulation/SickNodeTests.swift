@@ -15,7 +15,7 @@ import Testing
         for number in 0..<9 {
             failover.cluster.configure(number) {
                 ($0.autopilot.isOn, $0.isBusAuthenticated, $0.autopilot.replicaCount) = (true, true, 2)
-                $0.replicaWriteQuorum = 1
+                ($0.replicaWriteQuorum, $0.requiresFullCoverage) = (1, false)
                 change(&$0)
             }
         }

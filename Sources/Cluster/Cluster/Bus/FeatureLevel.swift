@@ -53,13 +53,15 @@ public enum ClusterFeature: Sendable {
     case namedTimeouts
     /// The node takes the reports of sick members, and answers those of its primary.
     case fitness
+    /// The node tells a publisher which messages it wants.
+    case channelFilters
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
         case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks, .placement, .standby, .commandsOf13: .apus13
-        case .earlyCommits, .namedTimeouts, .fitness: .apus14
+        case .earlyCommits, .namedTimeouts, .fitness, .channelFilters: .apus14
         }
     }
 }

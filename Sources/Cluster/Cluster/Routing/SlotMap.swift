@@ -210,6 +210,9 @@ public final class SlotMap: Sendable {
     /// Whether commands on the slot wait for the result of a hand-over, which is expected in a moment.
     public func waitsForHandOver(_ slot: Int) -> Bool { undecided.waiting.contains(slot) }
 
+    /// The slots that this node has offered, and that another node may have taken.
+    package var offeredSlots: Set<Int> { Set((undecided.waiting.ranges + undecided.refused.ranges).joined()) }
+
     public func owner(of slot: Int) -> NodeIndex? {
         owners[slot] == .max ? nil : NodeIndex(rawValue: owners[slot])
     }

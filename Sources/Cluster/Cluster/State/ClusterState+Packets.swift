@@ -326,6 +326,7 @@ extension ClusterState {
         }
         if let status = ReplicaStatus(message) { return statusExchange.receive(status, from: sender, on: link) }
         if let fitness = Fitness(message) { return receive(fitness, from: sender, on: link) }
+        if let message = InterestMessage(message) { return interest.receive(message, from: sender, on: link, &core) }
         if let query = ContactQuery(message) { return lease.contacts.receive(query, from: sender, on: link, &core) }
         forEachService { $0.receive(message, from: sender, on: link, &$1) }
     }

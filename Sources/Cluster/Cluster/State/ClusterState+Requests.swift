@@ -31,14 +31,9 @@ extension ClusterState {
         try core.closeLinks(of: id, directions)
     }
 
-    // MARK: Members and messages
+    // MARK: Members
 
     public var membersWithoutSecretCount: Int { secretChange.membersWithoutSecretCount(core) }
-
-    public mutating func publish(_ publication: Publication, sharded: Bool, at now: Instant) {
-        core.now = now
-        PubSub.publish(publication, sharded: sharded, &core)
-    }
 
     public mutating func confirm(_ id: NodeID, host: String, port: Int, after time: Instant, at now: Instant) -> Bool {
         core.now = now

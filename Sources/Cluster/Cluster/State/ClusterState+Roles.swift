@@ -82,6 +82,7 @@ extension ClusterState {
         reentry.remove(index)
         statusExchange.remove(index)
         fitnessExchange.remove(index)
+        interest.remove(index)
     }
 
     // MARK: This node

@@ -29,6 +29,7 @@ public struct ClusterState: Sendable {
     var gauge = FitnessGauge()
     var fitnessExchange = FitnessExchange()
     var resignation = Resignation()
+    var interest = InterestExchange()
     /// The protocols of the floor above. A service is missing here while it runs.
     private var services: [any ClusterService]
 

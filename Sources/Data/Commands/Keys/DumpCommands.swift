@@ -107,6 +107,8 @@ extension KeyCommands {
                 call.didChange(key, .deleted)
                 call.propagate("DEL", key)
             }
+            // The source has left the expiry to this node.
+            if isMoved { call.notify(.expired, key) }
             return call.reply.ok()
         }
         if let room, case let needed = entry.withEntry({ keyspace.memoryUsage(of: $0) }), needed > room,

@@ -14,8 +14,8 @@ final class LinkStream: StreamEnd {
         case end(CloseReason)
     }
 
-    /// Buffers up to this size are kept for the next requests.
-    private static let keptByteCount = 16 << 10
+    /// The memory of a stream at rest, with its entries in tables.
+    static let ownByteCount = 800
 
     let number: UInt32
     let link: OutgoingLink
@@ -34,8 +34,8 @@ final class LinkStream: StreamEnd {
     /// Nil after the end.
     private var forwarder: Forwarder?
     private var ending: CloseReason?
-    private let unsent = ReplyBuffer(capacity: 256)
-    private let input = ReplyBuffer(capacity: 256)
+    private let unsent = ReplyBuffer(capacity: ReplyBuffer.restingCapacity)
+    private let input = ReplyBuffer(capacity: ReplyBuffer.restingCapacity)
     private var scanner = ReplyScanner()
     /// `Session.profileVersion` when the owner got the last profile.
     private var profileVersion: Int?
@@ -100,6 +100,7 @@ final class LinkStream: StreamEnd {
     func flush() {
         guard isOpen, !unsent.isEmpty else { return }
         unsent.didSend(multiplexer.send(unsent.unsent, on: number, of: self))
+        unsent.shrinkIfEmpty()
     }
 
     func linkHasRoom() { flush() }
@@ -122,7 +123,11 @@ final class LinkStream: StreamEnd {
 
     func note(_ age: KeyAge) { ages[age.slot] = min(ages[age.slot] ?? .max, age.microseconds) }
 
-    func didRelayMessage() { forwarder?.hasPublished = true }
+    func didRelayMessage(to channel: Bytes) {
+        guard let forwarder else { return }
+        forwarder.hasPublished = true
+        forwarder.gateway.executor.broker.notePublication(to: channel.array, by: forwarder.session)
+    }
 
     func nextEvent() -> Event? {
         let range: Range<Int>?
@@ -132,7 +137,8 @@ final class LinkStream: StreamEnd {
         guard let notice = RemoteNotice(received[range].headLine) else { return endAtInvalidReply() }
         if case .redirect = notice {
             // The remote session drops all bytes up to this frame, also the beginning of a long request.
-            unsent.clear(keeping: Self.keptByteCount)
+            unsent.clear()
+            unsent.shrinkIfEmpty()
             send(.resume)
         }
         return .notice(notice)
@@ -151,8 +157,7 @@ final class LinkStream: StreamEnd {
         input.didSend(end)
         scanner.drop(end)
         discardedCount += end
-        if input.isEmpty { input.clear(keeping: Self.keptByteCount) }
-        if unsent.isEmpty { unsent.clear(keeping: Self.keptByteCount) }
+        input.shrinkIfEmpty()
     }
 
     /// Moves the first reply to the empty buffer `reply`, and copies only what has followed it.

@@ -244,7 +244,7 @@ final class OutgoingLink {
                 return ending = "it has sent invalid bytes"
             }
             gateway.executor.broker.publishRelayed(message, to: channel)
-            streams[frame.stream]?.didRelayMessage()
+            streams[frame.stream]?.didRelayMessage(to: channel)
         case .close where frame.stream == 0:
             if case .lost(let reason) = CloseReason(frame.payload) { ending = reason }
         case .close: streams.removeValue(forKey: frame.stream)?.didEnd(CloseReason(frame.payload))

@@ -17,6 +17,8 @@ package struct SessionRefusal: Error {
 package final class RemoteSession: StreamEnd {
     /// The late reply with which a wait for keys ends. It shows no data.
     package static let readyNotice = RemoteNotice.ready.encoded
+    /// The session stops running requests while more bytes of replies wait for the link.
+    package static let windowByteCount = 512 << 10
 
     let number: UInt32
     /// Whether the entry node runs on this machine.
@@ -32,7 +34,7 @@ package final class RemoteSession: StreamEnd {
     private var link: IncomingLink?
     @safe private unowned(unsafe) let host: any GatewayHost
     /// The entry node bounds it, because it sends one `Batch` at a time.
-    private let inbox = ReplyBuffer(capacity: 256)
+    private let inbox = ReplyBuffer(capacity: ReplyBuffer.restingCapacity)
     /// Whether requests are dropped, because they must not overtake one that has got a `Redirect`.
     private var isDropping = false
     /// The messages that leave ahead of the held reply. The entry node waits for that reply before it commits more.
@@ -51,13 +53,16 @@ package final class RemoteSession: StreamEnd {
     package var wantsShare: Bool { router?.options.wantsShare == true }
     var isAtEntryNode: Bool { link?.entry == executor?.slotMap?.ownID }
 
+    /// The memory of the requests that the worker has not read yet.
+    package var inputByteCount: Int { inbox.allocatedByteCount - ReplyBuffer.restingCapacity }
+
     /// Like `recv`.
     package func receive(into room: UnsafeMutableRawPointer, capacity: Int) -> Int {
         guard !inbox.isEmpty else { return Self.wouldBlock() }
         let count = min(capacity, inbox.count)
         unsafe inbox.unsent[0..<count].copy(to: room)
         inbox.didSend(count)
-        inbox.trimIfEmpty()
+        inbox.shrinkIfEmpty()
         return count
     }
 
@@ -72,7 +77,8 @@ package final class RemoteSession: StreamEnd {
     /// Drops the requests that follow, until the entry node has seen the `Redirect`.
     package func dropRequests() {
         isDropping = true
-        inbox.clear(keeping: 16 << 10)
+        inbox.clear()
+        inbox.shrinkIfEmpty()
     }
 
     /// Tells the entry node that the worker closes the remote session. Only the first call counts.

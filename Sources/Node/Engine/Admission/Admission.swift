@@ -165,7 +165,7 @@ struct Admission {
 
     private func verdictBesideOtherWork(on work: WorkUnit) -> Verdict {
         let (obstacles, core) = (executor.obstacles, executor.core)
-        if obstacles.contains(.congested), executor.broker.waitsForSubscribers(work.flags) { return .postpone(.busy) }
+        if obstacles.contains(.congested), executor.broker.waitsForSubscribers(work) { return .postpone(.busy) }
         guard !work.isQueued else { return .run }
         if obstacles.contains(.recovering), let refusal = recoveryRefusal(of: work) { return .refuse(refusal) }
         if obstacles.contains(.misplaced), let refusal = placementRefusal(of: work) { return .refuse(refusal) }

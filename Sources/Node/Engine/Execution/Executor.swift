@@ -50,8 +50,12 @@ public protocol ExecutorHost: AnyObject {
     func session(_ id: Int64) -> Session?
     /// Sends a message to the other nodes of the cluster, for their subscribers.
     func publishOnBus(_ publication: Publication, sharded: Bool)
-    /// Whether publishers must wait, because the cluster bus has not sent their earlier messages.
+    /// Whether some publishers must wait, because the cluster bus has not sent their earlier messages.
     var isBusCongested: Bool { get }
+    /// The same for the publishers of one channel.
+    func isBusCongested(for channel: [UInt8]) -> Bool
+    /// Answers the ticket when all members send the messages of channels with these beginnings.
+    func askForMessages(prefixes: [[UInt8]], then ticket: Ticket)
     /// Whether replies leave although `appendfsync always` has not saved all changes, because the disk has failed.
     var hasUnsavedChanges: Bool { get }
     /// The end of the recorded changes, if they still wait for `appendfsync always` or the write quorum.
@@ -94,6 +98,10 @@ extension ExecutorHost {
     public func endBlockedWrites() {}
     public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
     public var isBusCongested: Bool { false }
+    public func isBusCongested(for channel: [UInt8]) -> Bool { isBusCongested }
+    public func askForMessages(prefixes: [[UInt8]], then ticket: Ticket) {
+        preconditionFailure("a host that narrows the interest must widen it, too")
+    }
     public var hasUnsavedChanges: Bool { false }
     public var openCommitPoint: CommitPoint? { nil }
     public func safety(of point: CommitPoint) -> CommitSafety { .safe }

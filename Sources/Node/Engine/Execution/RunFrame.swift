@@ -24,6 +24,8 @@ struct RunFrame {
     private(set) var isInScript = false
     /// Whether the running transaction must pause until another thread has written a part of its reply.
     private var mustPause = false
+    /// See `KeyEventPublisher.removingMovedKeys`.
+    var removesMovedKeys = false
     /// Whether the next command of the running transaction is about the cluster.
     var precedesClusterCommand = false
     /// The reply of the running command, if other threads write a part of it.

@@ -82,12 +82,15 @@ public final class Broker {
         }
     }
 
-    func publish(keyEvent message: Bytes, to channel: Bytes) {
+    /// - Parameter isOfMove: whether the key only changes its shard, which the clients of the gateway do not see.
+    func publish(keyEvent message: Bytes, to channel: Bytes, isOfMove: Bool = false) {
         var held: HeldMessage { HeldMessage(Publication(channel: channel.array, message: message.array), .keyEvent) }
         if let tentative = executor.frame.tentative {
             tentative.hold(held)
         } else if executor.frame.commitMessages != nil {
             executor.frame.commitMessages?.append(held)
+        } else if isOfMove {
+            _ = deliver(message, to: channel, sharded: false, isCopy: true)
         } else if !core.messageGate.isClosed || !queues(held) {
             deliver(message, to: channel)
         }
@@ -124,29 +127,50 @@ public final class Broker {
 
     private func publishOnBus(_ publication: Publication, sharded: Bool) {
         executor.host.publishOnBus(publication, sharded: sharded)
-        if executor.host.isBusCongested { executor.workerObstacles.setCongested(true) }
+        guard executor.host.isBusCongested else { return }
+        executor.workerObstacles.setCongested(true)
+        if let session = executor.session { notePublication(to: publication.channel, by: session) }
+    }
+
+    /// Lets a session wait from now on if its message goes to a slow node.
+    package func notePublication(to channel: @autoclosure () -> [UInt8], by session: Session) {
+        guard executor.host.isBusCongested, case let prefix = ChannelFilter.prefix(of: channel(), isPattern: false),
+            executor.host.isBusCongested(for: prefix)
+        else { return }
+        session.slowChannel = prefix
+    }
+
+    /// The channels of a script are known only afterwards.
+    private func waitsForBus(_ command: Command, _ arguments: Arguments, of session: Session) -> Bool {
+        if command.traits.contains(.publishes) { return executor.host.isBusCongested(for: arguments[1].array) }
+        return command.flags.contains(.runsScript) && executor.host.isBusCongested(for: session.slowChannel)
     }
 
     /// Whether a command must wait because it may cause messages, and too many are on their way to workers or nodes.
-    func waitsForSubscribers(_ flags: CommandFlags) -> Bool {
-        var senders: CommandFlags = executor.host.isBusCongested ? .mayReplicate : []
+    func waitsForSubscribers(_ work: WorkUnit) -> Bool {
+        var senders: CommandFlags = []
         if core.messageGate.isCrowded { senders.formUnion([.write, .mayReplicate]) }
         if core.isCongested {
             senders.formUnion(
                 executor.adopted.monitors.isEmpty ? [.write, .mayReplicate] : [.write, .mayReplicate, .readonly]
             )
         }
-        guard !senders.isEmpty else {
+        let isBusCongested = executor.host.isBusCongested
+        guard !senders.isEmpty || isBusCongested else {
             executor.workerObstacles.setCongested(false)
             return false
         }
         // A worker that loads a file delivers no messages meanwhile.
         guard !executor.isReplaying || executor.isFollowing else { return false }
-        return !flags.isDisjoint(with: senders)
+        return !work.flags.isDisjoint(with: senders)
+            || isBusCongested && work.flags.contains(.mayReplicate)
+                && work.contains { waitsForBus($0, $1, of: work.session) }
     }
 
-    /// Whether publishers must wait, because too many messages are on their way.
-    package var isCongested: Bool { core.isCongested || executor.host.isBusCongested || core.messageGate.isCrowded }
+    /// Whether a session that has published must wait, because too many messages are on their way.
+    package func isCongested(for session: Session) -> Bool {
+        core.isCongested || core.messageGate.isCrowded || executor.host.isBusCongested(for: session.slowChannel)
+    }
 
     // MARK: Commits across shards
 
@@ -226,14 +250,19 @@ public final class Broker {
 
     // MARK: Subscribing
 
-    func subscribe(_ session: Session, to name: Bytes, _ kind: ChannelKind) {
+    /// - Returns: a prefix for the `ChannelFilter`, if some members may not send the messages yet.
+    @discardableResult
+    func subscribe(_ session: Session, to name: Bytes, _ kind: ChannelKind) -> [UInt8]? {
         let (subscriptions, name) = (session.subscriptions ?? Subscriptions(), HashableBytes(name))
-        guard subscriptions[kind][name] == nil else { return }
+        guard subscriptions[kind][name] == nil else { return nil }
         let subscription = core.channels.subscribe(session, to: name, kind)
         subscription.list.add(subscription)
         subscriptions[kind].insert(subscription)
         session.subscriptions = subscriptions
         noteChange(of: subscription, isOn: true)
+        subscription.needsBus = core.isClusterEnabled && !session.isRouted
+        guard subscription.needsBus, case let prefix = subscription.channel.filterPrefix else { return nil }
+        return core.busInterest.add(prefix) ? nil : prefix
     }
 
     /// Lets one session stand for a number of subscribers, which may be 0.
@@ -263,6 +292,7 @@ public final class Broker {
     private func end(_ subscription: Subscription) {
         subscription.list.remove(subscription)
         core.channels.unsubscribe(subscription)
+        if subscription.needsBus { core.busInterest.remove(subscription.channel.filterPrefix) }
         noteChange(of: subscription, isOn: false)
     }
 

@@ -1,5 +1,7 @@
 // A channel or a pattern, and the clients that are subscribed to it.
 
+internal import ApusCluster
+
 /// The three kinds of subscriptions.
 public enum ChannelKind: UInt8, CaseIterable, Sendable {
     /// SUBSCRIBE.
@@ -32,6 +34,8 @@ final class Channel: Sendable {
 
     /// The number of subscribers. The registry must be locked.
     var count: Int { lists.reduce(0) { $0 + $1.count } }
+
+    var filterPrefix: [UInt8] { ChannelFilter.prefix(of: name.bytes, isPattern: kind == .pattern) }
 }
 
 /// The clients of one worker that are subscribed to one channel.
@@ -71,6 +75,8 @@ final class Subscription {
     var weight = 1
     /// `Broker.changeCount` after it was made.
     var serial = 0
+    /// Whether it counts in the node's `BusInterest`.
+    var needsBus = false
     /// The position in the list of the worker.
     fileprivate(set) var position = 0
 

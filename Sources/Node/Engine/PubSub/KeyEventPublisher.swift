@@ -1,6 +1,9 @@
 // Publishes events of keys, as `notify-keyspace-events` asks for.
 
+internal import ApusCluster
+internal import ApusCommands
 public import ApusConfiguration
+internal import ApusKeyspace
 internal import ApusProtocol
 
 public struct KeyEventPublisher {
@@ -11,14 +14,15 @@ public struct KeyEventPublisher {
     func publish(_ event: KeyEvent, of key: Bytes, database: Int, _ events: KeyspaceEvents) {
         guard events.contains(event.kind.class), publishesEvents(of: key, database: database) else { return }
         let name = unsafe Bytes(base: event.name.utf8Start, count: event.name.utf8CodeUnitCount)
+        let isOfMove = event.kind.class != .expired && movesKey(key, database: database)
         if events.contains(.keyspaceChannel) {
             (Array("__keyspace@\(database)__:".utf8) + key.array).withBytes {
-                executor.broker.publish(keyEvent: name, to: $0)
+                executor.broker.publish(keyEvent: name, to: $0, isOfMove: isOfMove)
             }
         }
         if events.contains(.keyeventChannel) {
             (Array("__keyevent@\(database)__:".utf8) + name.array).withBytes {
-                executor.broker.publish(keyEvent: key, to: $0)
+                executor.broker.publish(keyEvent: key, to: $0, isOfMove: isOfMove)
             }
         }
     }
@@ -42,6 +46,28 @@ public struct KeyEventPublisher {
             for field in fields { send(name, on: "subkeyspaceitem", key + [newline] + field) }
         }
         if events.contains(.subkeyspaceEventChannel) { send(list, on: "subkeyspaceevent", name + bar + key) }
+    }
+
+    /// Whether this node reports the expiry or eviction of a key. It may have keys of a slot before and after it owns that.
+    func owns(_ key: Key) -> Bool {
+        guard let map = executor.slotMap, map.owner(of: key.slot) != nil, executor.frame.overlay == nil else {
+            return true
+        }
+        return map.isMine(key.slot) || map.importSource(of: key.slot) != nil
+    }
+
+    /// Whether the running command only takes a key to another shard.
+    private func movesKey(_ key: Bytes, database: Int) -> Bool {
+        guard !executor.frame.removesMovedKeys else { return true }
+        guard executor.session?.movesKeys(with: executor.call.command) == true else { return false }
+        return executor.presence(ofSlot: executor.placement.slot(of: key, in: database)) != .served
+    }
+
+    /// Runs `body`, which removes keys that another shard has taken.
+    package func removingMovedKeys(_ body: () -> Void) {
+        executor.frame.removesMovedKeys = true
+        body()
+        executor.frame.removesMovedKeys = false
     }
 
     private func publishesEvents(of key: Bytes, database: Int) -> Bool {

@@ -109,10 +109,15 @@ public enum PubSubCommands {
     }
 
     private static func subscribe(_ call: Call, _ kind: ChannelKind) {
+        var missing: [[UInt8]] = []
         for index in 1..<call.arguments.count {
-            call.executor.broker.subscribe(call.session, to: call.arguments[index], kind)
+            if let prefix = call.executor.broker.subscribe(call.session, to: call.arguments[index], kind) {
+                missing.append(prefix)
+            }
             call.reply.subscription(kind.subscribingWord, call.arguments[index], call.session, kind)
         }
+        guard !missing.isEmpty else { return }
+        call.executor.host.askForMessages(prefixes: missing, then: call.leaveGap(pausesTransaction: true))
     }
 
     /// Ends the subscriptions that the call names, or all of this kind. There is a reply even if there are none.

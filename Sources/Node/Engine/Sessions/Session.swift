@@ -62,6 +62,8 @@ open class Session {
     public internal(set) final var watchedKeys: Set<KeyName> = []
     /// The subscriptions to channels and patterns; nil if there are none.
     final var subscriptions: Subscriptions? { didSet { subscriptionsDidChange() } }
+    /// The beginning of the last channel on which it has published for a slow node.
+    final var slowChannel: [UInt8] = []
     /// Whether the client is subscribed to a channel or a pattern.
     public internal(set) final var isSubscriber = false
     /// Whether the client must not be closed for its memory (CLIENT NO-EVICT).

@@ -77,6 +77,7 @@ final class KeyObservers: @unchecked Sendable {
         case .fieldsExpired(let isEmpty, let type):
             core.trackRemoval(key.bytes, self)
             changeTimes?.noteChange(of: key)
+            guard reportsRemoval(of: key) else { return expiredFields = [] }
             publish(type == .hash ? .hash("hexpired") : .set("sexpired"), of: key, database: database)
             if type == .hash {
                 publish("hexpired", of: key, fields: exchange(&expiredFields, with: []), database: database)
@@ -98,7 +99,7 @@ final class KeyObservers: @unchecked Sendable {
         core.trackRemoval(key.bytes, self)
         changeTimes?.noteChange(of: key)
         mayServe(key, database: database)
-        publish(event, of: key, database: database)
+        if reportsRemoval(of: key) { publish(event, of: key, database: database) }
         if isRecorded { executor?.call.propagateRemoval(of: key.bytes, in: database) }
     }
 
@@ -106,6 +107,8 @@ final class KeyObservers: @unchecked Sendable {
     func mayServe(_ key: Key, database: Int) {
         if !waits.isEmpty, waits.note(key, database: database) { executor?.call.mustHandleWaits = true }
     }
+
+    private func reportsRemoval(of key: Key) -> Bool { !events.isEmpty && executor?.keyEvents.owns(key) == true }
 
     private func publish(_ event: KeyEvent, of key: Key, database: Int) {
         if !events.isEmpty { executor?.keyEvents.publish(event, of: key.bytes, database: database, events) }

@@ -94,6 +94,8 @@ enum MigrateCommand {
             wasReplica: core.conditions.current.isReplica,
             staysInCluster: options.database == database && isWithinCluster(keys[0].slot, options, call)
         )
+        // Otherwise, both nodes could report that a key has expired.
+        if !copies, departure.staysInCluster { core.pinnedKeys.add(1, to: keys.map(\.hash)) }
         call.node.migrationThread.send(transfer, with: call.node.encryption.clusterConnector(call.worker.configuration))
         {
             core.post(
@@ -163,10 +165,15 @@ enum MigrateCommand {
                 let key = executor.core.partitions.key(bytes, in: database)
                 if removed.contains(index) { executor.preserve(key, in: database) }
                 if removed.contains(index), call.keyspace(of: key).remove(key, in: database, lazily: true) {
-                    call.didChange(key, .deleted)
-                    if departure.staysInCluster { call.propagateMove() }
+                    if departure.staysInCluster {
+                        executor.keyEvents.removingMovedKeys { call.didChange(key, .deleted) }
+                        call.propagateMove()
+                    } else {
+                        call.didChange(key, .deleted)
+                    }
                     call.propagate("DEL", key)
                 }
+                if departure.staysInCluster { executor.core.pinnedKeys.add(-1, to: [key.hash]) }
                 executor.endTransit(of: [key])
             }
         }

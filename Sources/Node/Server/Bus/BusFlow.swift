@@ -1,6 +1,6 @@
 // Keeps a flood of published messages from filling the memory, and from delaying heartbeats.
 //
-// Publishers wait for a link that is slow, and the bus waits for workers that are slow. Neither waits long for a side
+// Publishers wait for a slow link that carries their messages, and the bus waits for workers that are slow. Neither waits long for a side
 // that takes nothing: a link is then closed at its limit, and messages for a worker are dropped at theirs.
 
 internal import ApusCluster
@@ -13,12 +13,14 @@ struct BusFlow {
     static let readsPerTurn = 4
 
     private static let laggingByteCount = 1 << 20
+    /// Beyond this, all publishers wait, because a script shows its channel only by publishing.
+    private static let floodedByteCount = 32 << 20
     private static let patienceMilliseconds: Int64 = 250
     /// Local publishers can keep the workers congested. Links must be read nevertheless.
     private static let longestReadingPause: Int64 = 100
 
     /// The links for which publishers wait, and when each last took bytes.
-    private var lagging: [LinkID: Int64] = [:]
+    private var lagging: [LinkID: (sentAt: Int64, isFlooded: Bool)] = [:]
     /// The links whose sockets may have more bytes. The poller does not report these again.
     private var unread: Set<LinkID> = []
     /// When the workers were last seen without congestion or with progress, and their number of deliveries then.
@@ -30,10 +32,22 @@ struct BusFlow {
     /// Notes the state of a link after it has tried to send.
     mutating func note(_ link: LinkID, unsentByteCount: Int, sentAt: Int64) {
         guard unsentByteCount > Self.laggingByteCount || !lagging.isEmpty else { return }
-        lagging[link] = unsentByteCount > Self.laggingByteCount ? sentAt : nil
+        lagging[link] =
+            unsentByteCount > Self.laggingByteCount ? (sentAt, unsentByteCount > Self.floodedByteCount) : nil
     }
 
-    func holdsPublishers(at now: Int64) -> Bool { lagging.values.contains { now - $0 < Self.patienceMilliseconds } }
+    func holdsPublishers(at now: Int64) -> Bool {
+        lagging.values.contains { now - $0.sentAt < Self.patienceMilliseconds }
+    }
+
+    /// The channels whose publishers must wait; nil for none.
+    func heldChannels(at now: Int64, filter: (LinkID) -> ChannelFilter) -> ChannelFilter? {
+        lagging.reduce(nil) { channels, link in
+            guard now - link.value.sentAt < Self.patienceMilliseconds else { return channels }
+            let own = link.value.isFlooded ? .all : filter(link.key)
+            return channels?.union(own) ?? own
+        }
+    }
 
     // MARK: Receiving
 

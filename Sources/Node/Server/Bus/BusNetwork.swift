@@ -252,7 +252,7 @@ final class BusNetwork: @unchecked Sendable {
     /// - Returns: the longest time until the next call, in milliseconds.
     func continueFlow() -> Int32 {
         let now = Clock.coarseMonotonicMilliseconds()
-        port.hasLaggingLink = flow.holdsPublishers(at: now)
+        port.noteLagging(flow.heldChannels(at: now) { context.state.channelFilter(on: $0) })
         let links = flow.takeUnreadLinks(
             areWorkersCongested: node.core.isCongested,
             deliveryCount: node.core.channels.deliveryCount,

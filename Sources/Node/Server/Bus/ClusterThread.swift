@@ -52,6 +52,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// What `ClusterPort.servingIdentity` was last computed from.
     private var toldNames: (map: SlotMap, cluster: ClusterID?, node: NodeID)?
     private var usageMeter = UsageMeter()
+    private var filterKeeper: ChannelFilterKeeper
     lazy var keeper = SharedStateKeeper(configuration, disk)
     /// Whether the last published message of another node was dropped.
     private var dropsMessages = false
@@ -71,6 +72,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     ) throws(StartFailure) {
         self.node = node
         self.file = file
+        filterKeeper = ChannelFilterKeeper(node.core)
         disk = try ClusterDisk(node.lifecycle)
         nodesKeeper = NodesFileKeeper(file, saved: saved, disk, node.lifecycle)
         self.state = state
@@ -117,6 +119,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             let monotonic = Clock.monotonicNanoseconds() / 1_000_000
             if monotonic >= nextTick { tick(monotonic) }
             requests.handleAll()
+            filterKeeper.advance(&state, at: now)
             settle()
             let longest = network.continueFlow()
             settle()
@@ -351,6 +354,10 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     }
 
     // MARK: For requests
+
+    func widenChannelFilter(by filter: ChannelFilter, then ticket: Ticket) {
+        filterKeeper.widen(by: filter, then: ticket, &state, at: now)
+    }
 
     func sendBuffer(of link: LinkID) -> (used: Int, allocated: Int) { network.sendBuffer(of: link) }
 

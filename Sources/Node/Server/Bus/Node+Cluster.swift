@@ -18,6 +18,7 @@ extension Node {
         // An export cannot pass on a change of several slots. One may have begun just before the directive was set.
         if map.singleShard.allowsCrossSlot, map.hasSlots { _ = slotMigrations.cancelExports() }
         if let previous = core.conditions.current.slotMap { core.transactions.carryLocks(from: previous, to: map) }
+        spareOfferedKeys(under: map)
         let previous = core.conditions.change { conditions -> SlotMap? in
             defer { conditions.slotMap = map }
             return conditions.slotMap
@@ -25,6 +26,13 @@ extension Node {
         slotMigrations.ownersDidChange(map)
         guard let previous, previous.topologyHash != map.topologyHash else { return }
         onAllWorkers { $0.tellTopology(map, since: previous) }
+    }
+
+    /// A key must expire on only one node. A slot that is lost stays spared for this map, because a worker may still have
+    /// the former one.
+    private func spareOfferedKeys(under map: SlotMap) {
+        let lost = core.conditions.current.slotMap?.offeredSlots.filter { !map.isMine($0) } ?? []
+        core.pinnedKeys.spare(slots: map.offeredSlots.union(lost), for: .handOver)
     }
 
     /// Tells the cluster's thread which slots have keys after loading. That thread may assign some of these slots to

@@ -132,6 +132,9 @@ package final class Client: Session {
         }
     }
 
+    /// Whether a remote session runs nothing until its link has taken more replies. An entry node always reads.
+    var waitsForLink: Bool { (pending?.count ?? 0) > RemoteSession.windowByteCount && remote != nil }
+
     /// Whether requests have arrived that must still run, even if their replies cannot be sent any more.
     var hasDeferredRequests: Bool {
         wasInterrupted && !input.isEmpty && !obstacles.contains(.closing) && !isReplica && !sendsChanges

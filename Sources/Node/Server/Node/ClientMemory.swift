@@ -2,6 +2,7 @@
 
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusGateway
 internal import ApusProtocol
 internal import ApusSystem
 internal import CApusSystem
@@ -10,17 +11,24 @@ internal import Synchronization
 extension Client {
     /// The estimated memory of the object and of its entries in lists.
     private static let ownByteCount = 1024
+    /// What a remote session needs beyond that.
+    private static let remoteByteCount = 448
 
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {
         var sum = Self.ownByteCount + inputByteCount + outputMemoryByteCount + fieldsets.byteCount
         if isEncrypted, !isReplica { sum += TLSConnection.ownByteCount }
+        if isRouted { sum += gatewayByteCount }
         if isSubscriber { sum += subscriptionByteCount }
         if let tracking { sum += tracking.byteCount }
         if hasOutput { sum += pushes.overheadByteCount + (transport.tls?.bufferByteCount ?? 0) }
         if let transaction { sum += transaction.byteCount }
         for watch in watches { sum += watch.byteCount }
         return sum
+    }
+
+    private var gatewayByteCount: Int {
+        @inline(never) get { remote.map { Self.remoteByteCount + $0.inputByteCount } ?? forwarder?.byteCount ?? 0 }
     }
 
     fileprivate var inputByteCount: Int {
@@ -59,7 +67,7 @@ extension Worker {
         let inputByteCount = client.inputByteCount
         let moveByteCount =
             if client.isRouted {
-                inputByteCount + client.outputMemoryByteCount
+                inputByteCount + client.outputMemoryByteCount + (client.remote?.inputByteCount ?? 0)
             } else { inputByteCount > 0 && client.receivesMovedKeys ? inputByteCount : 0 }
         let moveChange = moveByteCount - exchange(&client.countedMoveByteCount, with: moveByteCount)
         if moveChange != 0 { core.memory.moveBuffersDidGrow(by: moveChange) }

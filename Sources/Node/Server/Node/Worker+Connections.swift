@@ -193,7 +193,7 @@ extension Worker {
 
     /// Whether the worker must not read from a client now, because a command or reply waits, or it is closing.
     private func isHeld(_ client: Client) -> Bool {
-        client.suspension != nil || client.held != nil || client.obstacles.contains(.closing)
+        client.suspension != nil || client.held != nil || client.obstacles.contains(.closing) || client.waitsForLink
     }
 
     /// Reads and runs requests.

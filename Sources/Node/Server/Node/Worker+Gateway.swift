@@ -233,7 +233,11 @@ extension Worker: GatewayHost {
         makeReady(client)
     }
 
-    package func remoteIsWritable(_ session: Session) { flush(Client.of(session)) }
+    package func remoteIsWritable(_ session: Session) {
+        let client = Client.of(session)
+        flush(client)
+        if !client.isClosed, !client.waitsForLink, client.isReadable || !client.input.isEmpty { makeReady(client) }
+    }
 
     package func worker(ofTrackingTarget id: Int64) -> Int? {
         guard let worker = node.clientWorkers.withLock({ $0[id] }) else { return nil }

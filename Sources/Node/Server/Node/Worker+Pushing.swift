@@ -88,4 +88,12 @@ extension Worker {
     }
 
     package var isBusCongested: Bool { node.cluster.map { $0.mailbox.isCrowded || $0.hasLaggingLink } ?? false }
+
+    package func isBusCongested(for channel: [UInt8]) -> Bool {
+        node.cluster.map { $0.mailbox.isCrowded || $0.isLagging(for: channel) } ?? false
+    }
+
+    package func askForMessages(prefixes: [[UInt8]], then ticket: Ticket) {
+        node.cluster?.tell { $0.widenChannelFilter(by: ChannelFilter(prefixes: prefixes), then: ticket) }
+    }
 }

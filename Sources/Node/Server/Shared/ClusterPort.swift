@@ -28,6 +28,8 @@ package protocol ClusterContext: AnyObject {
     /// Changes shared entries on all members, and calls `completion` with their answers.
     func share(_ values: [SharedKey: [UInt8]?], then completion: @escaping (SharingReport) -> Void)
         throws(SharingRefusal)
+    /// Answers the ticket when all members send these messages, too.
+    func widenChannelFilter(by filter: ChannelFilter, then ticket: Ticket)
     /// Records that the workers have applied shared entries.
     func noteApplied(_ outcomes: [SharedOutcome])
 }
@@ -98,6 +100,7 @@ package final class ClusterPort: Sendable {
     private let links = Atomic<Int>(0)
     private let unsent = Atomic<Int>(0)
     private let lagging = Atomic<Bool>(false)
+    private let laggingChannels = Mutex(ChannelFilter.all)
 
     init(_ poller: Poller) {
         self.poller = poller
@@ -117,9 +120,15 @@ package final class ClusterPort: Sendable {
     }
 
     /// Whether a link sends more slowly than messages are published.
-    var hasLaggingLink: Bool {
-        get { lagging.load(ordering: .relaxed) }
-        set { lagging.store(newValue, ordering: .relaxed) }
+    var hasLaggingLink: Bool { lagging.load(ordering: .relaxed) }
+
+    /// Whether such a link carries the messages of a channel.
+    func isLagging(for channel: [UInt8]) -> Bool { hasLaggingLink && laggingChannels.withLock { $0.matches(channel) } }
+
+    /// - Parameter channels: those of the links that lag; nil if there is none.
+    func noteLagging(_ channels: ChannelFilter?) {
+        if let channels { laggingChannels.withLock { $0 = channels } }
+        lagging.store(channels != nil, ordering: .relaxed)
     }
 
     func configurationDidChange(_ configuration: Configuration) {

@@ -1,11 +1,16 @@
-// Publish/subscribe over the bus. A message that is published here is sent to the connected members, or to those of
-// this shard. Messages from other nodes become effects, because the caller knows the subscribers.
+// Publish/subscribe over the bus. A message that is published here is sent to the connected members that may have a
+// subscriber. Messages from other nodes become effects, because the caller knows the subscribers.
 
 enum PubSub {
     /// Sends a message to other nodes for their subscribers. The caller delivers it to the subscribers of this node.
     ///
     /// - Parameter sharded: true for SPUBLISH: only members of this node's shard can have subscribers of the channel.
-    static func publish(_ publication: Publication, sharded: Bool, _ core: inout ClusterCore) {
+    static func publish(
+        _ publication: Publication,
+        sharded: Bool,
+        _ interest: InterestExchange,
+        _ core: inout ClusterCore
+    ) {
         // Other nodes would close the link. 4096 bytes are enough for the packet's header.
         guard publication.channel.count + publication.message.count + 4096 <= BusInbox.longestPublication else {
             let limit = "the cluster bus (\(BusInbox.longestPublication >> 20) MiB)"
@@ -16,7 +21,9 @@ enum PubSub {
         var light: [UInt8]?
         var full: [UInt8]?
         for index in core.nodes.indices where index != .myself && !core.nodes[index].isInHandshake {
-            guard let link = core.nodes[index].outbound, !sharded || isOfMyShard(index, core) else { continue }
+            guard let link = core.nodes[index].outbound, !sharded || isOfMyShard(index, core),
+                interest.filter(of: index, core).matches(publication.channel)
+            else { continue }
             if takesLightPublish(index, on: link, core) {
                 let packet = light ?? BusMessage.light(body).encoded()
                 light = packet
