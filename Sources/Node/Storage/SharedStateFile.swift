@@ -5,8 +5,10 @@ package import ApusConfiguration
 package import ApusCoordination
 package import ApusSystem
 internal import Glibc
+internal import Synchronization
 
-package struct SharedStateFile: Sendable {
+package final class SharedStateFile: Sendable {
+    private let encoder = Mutex(SharedTableEncoder())
     private let nodesPath: String
     private var path: String { nodesPath + ".shared" }
 
@@ -34,6 +36,6 @@ package struct SharedStateFile: Sendable {
     /// Only the owner may read the file, because it has the hashes of passwords.
     package func save(_ table: SharedTable) throws(SystemError) {
         guard !table.isEmpty else { return Files.remove(path) }
-        try Files.replace(path, with: table.file, mode: 0o600)
+        try Files.replace(path, with: encoder.withLock { $0.file(of: table) }, mode: 0o600)
     }
 }

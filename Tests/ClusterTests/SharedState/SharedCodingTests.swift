@@ -36,6 +36,20 @@ import Testing
     }
 
     @Test(arguments: 0..<20 as Range<UInt64>)
+    func `are saved whole by an encoder that has missed any number of changes`(seed: UInt64) {
+        var (random, table, encoder) = (SeededGenerator(seed: seed), SharedTable(), SharedTableEncoder())
+        for round in 1...40 as ClosedRange<UInt64> {
+            if round == 30 { table = SharedTable() }
+            for _ in 0..<[1, 2, 50][Int.random(in: 0...2, using: &random)] {
+                let key = SharedKey(.user, [.random(in: 0...60, using: &random)])
+                let value = [UInt8](repeating: 1, count: .random(in: 0...9, using: &random))
+                table.merge([SharedEntry(key, value: value, counter: round, node: .random(using: &random))])
+            }
+            #expect(SharedTable(file: encoder.file(of: table)) == table)
+        }
+    }
+
+    @Test(arguments: 0..<20 as Range<UInt64>)
     func `merge to one table in any order`(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         let entries = Self.entries(&random)

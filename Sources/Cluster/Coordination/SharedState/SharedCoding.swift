@@ -15,10 +15,12 @@ extension WireWriter {
 
     mutating func write(_ entries: [SharedEntry]) {
         fixed(UInt64(entries.count), .bigEndian)
-        for entry in entries {
-            write(entry.key, entry.version)
-            write(optional: entry.value)
-        }
+        for entry in entries { write(entry) }
+    }
+
+    mutating func write(_ entry: SharedEntry) {
+        write(entry.key, entry.version)
+        write(optional: entry.value)
     }
 
     mutating func write(_ versions: [SharedKey: SharedVersion]) {

@@ -13,21 +13,26 @@ public struct SharedTable: Equatable, Sendable {
     public static let byteLimit = 8 << 20
     public static let entryLimit = 10_000
 
-    private static let signature = Array("apus shared state 1\n".utf8)
+    static let signature = Array("apus shared state 1\n".utf8)
+    private static let recentChangeLimit = 32
 
     private var byKey: [SharedKey: SharedEntry] = [:]
     /// Equal for equal tables, and 0 for the empty one.
     public private(set) var digest: UInt64 = 0
     private(set) var byteCount = 0
     private(set) var greatestCounter: UInt64 = 0
+    /// The last changes, each with the digest before it.
+    private var recentChanges: [(formerDigest: UInt64, key: SharedKey)] = []
 
     public init() {}
+
+    public static func == (one: SharedTable, other: SharedTable) -> Bool { one.byKey == other.byKey }
 
     public var isEmpty: Bool { byKey.isEmpty }
     /// The number of entries, including tombstones.
     public var count: Int { byKey.count }
     /// All entries, oldest first.
-    public var entries: [SharedEntry] { byKey.values.sorted { ($0.version, $0.key) < ($1.version, $1.key) } }
+    public var entries: [SharedEntry] { Self.sorted(byKey.values) }
     var versions: [SharedKey: SharedVersion] { byKey.mapValues(\.version) }
 
     /// The values of all entries of a kind by their names, with nil for a tombstone.
@@ -37,6 +42,17 @@ public struct SharedTable: Equatable, Sendable {
 
     public subscript(key: SharedKey) -> SharedEntry? { byKey[key] }
 
+    /// The entries that have changed since the table had this digest, oldest first; nil if that is too long ago.
+    package func entries(since former: UInt64) -> [SharedEntry]? {
+        guard former != digest else { return [] }
+        guard let start = recentChanges.lastIndex(where: { $0.formerDigest == former }) else { return nil }
+        return Self.sorted(Set(recentChanges[start...].map(\.key)).compactMap { byKey[$0] })
+    }
+
+    private static func sorted(_ entries: some Sequence<SharedEntry>) -> [SharedEntry] {
+        entries.sorted { ($0.version, $0.key) < ($1.version, $1.key) }
+    }
+
     /// Stores the entries that are newer than the present ones. Returns whether there were any.
     @discardableResult
     package mutating func merge(_ entries: [SharedEntry]) -> Bool {
@@ -45,6 +61,8 @@ public struct SharedTable: Equatable, Sendable {
             let former = byKey[entry.key]
             guard former.map({ $0.version < entry.version }) ?? true else { continue }
             byKey[entry.key] = entry
+            if recentChanges.count == Self.recentChangeLimit { recentChanges.removeFirst() }
+            recentChanges.append((digest, entry.key))
             digest ^= (former?.fingerprint ?? 0) ^ entry.fingerprint
             byteCount += entry.byteCount - (former?.byteCount ?? 0)
             greatestCounter = max(greatestCounter, entry.version.counter)

@@ -65,7 +65,8 @@ public struct UserTable: Sendable {
 
     /// Sorted by name.
     public func holders(of role: [UInt8]) -> [User] {
-        (others.values + [defaultUser]).filter { $0.roleNames.contains(role) }
+        (others.values.filter { $0.roleNames.contains(role) }
+            + (defaultUser.roleNames.contains(role) ? [defaultUser] : []))
             .sorted { $0.name.lexicographicallyPrecedes($1.name) }
     }
 

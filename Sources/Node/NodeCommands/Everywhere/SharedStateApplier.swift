@@ -33,6 +33,7 @@ final class SharedStateApplier: @unchecked Sendable {
     /// The table that the node has started with, until it is compared with the append-only file.
     private var savedTable: SharedTable?
     private var hasStarted = false
+    private var appliedDigest: UInt64?
     private var isReviving = false
 
     /// Applies the entries that have changed since the last call.
@@ -40,6 +41,12 @@ final class SharedStateApplier: @unchecked Sendable {
         let node = executor.worker.node
         let table = node.sharedState.table.withLock { $0 }
         if !exchange(&hasStarted, with: true) { savedTable = table }
+        // Users and roles are many, and concern no other entry.
+        if let changed = exchange(&appliedDigest, with: table.digest).flatMap(table.entries), !changed.isEmpty,
+            changed.usersAndRoles.count == changed.count
+        {
+            return applyUsers(changed.usersAndRoles, node)
+        }
         reported = reported.filter { table[$0.key] != nil }
         let entries = table.entries
         let fresh = entries.filter { reported[$0.key]?.version != $0.version }

@@ -40,7 +40,8 @@ package final class LoggedDefinitions: Sendable {
         written.withLock { written in
             guard written.part != part || written.digest != table.digest else { return }
             // A name that begins with a zero is no index.
-            let indexes = table.entries.filter { $0.key.kind == .definition && $0.key.name.first != 0 }
+            let changed = written.part == part ? table.entries(since: written.digest) : nil
+            let indexes = (changed ?? table.entries).filter { $0.key.kind == .definition && $0.key.name.first != 0 }
             _ = news.merge(indexes.filter { written.part != part || written.table[$0.key] != $0 })
             written = (part, table.digest, table)
         }
