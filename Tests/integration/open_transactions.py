@@ -60,33 +60,33 @@ class OpenTransaction:
         self._commands: list[Sequence[object]] = [("EVAL", source, len(keys), *keys)]
         if form == "MULTI":
             self._commands = [("MULTI",), *(("RPUSH", key, "new") for key in keys), *filter(None, [last]), ("EXEC",)]
-        self._wire = cluster.connect(self.entry)
+        self.wire = cluster.connect(self.entry)
 
     def prepare(self) -> None:
         """Stores the old lists. A first run tells the entry node the home's generation."""
         self.send()
         assert isinstance(reply := self.reply(), list), reply
         for key in self.keys:
-            assert self._wire.pipeline([("DEL", key), ("RPUSH", key, "old")]) == [1, 1]
+            assert self.wire.pipeline([("DEL", key), ("RPUSH", key, "old")]) == [1, 1]
         wait_for_no_records(self.cluster)
         self.cluster.wait_for_replicas()
 
     def send(self) -> None:
-        self._wire.send(b"".join(command(*words) for words in self._commands))
+        self.wire.send(b"".join(command(*words) for words in self._commands))
 
     def reply(self) -> Any:
         """Returns None if the entry node has died."""
         try:
-            return [self._wire.read() for _ in self._commands][-1]
+            return [self.wire.read() for _ in self._commands][-1]
         except Closed:
             return None
 
     def is_waiting(self) -> bool:
         """Whether EXEC or EVAL has no reply yet. It reads the replies before that one."""
         for _ in self._commands[:-1]:
-            self._wire.read()
+            self.wire.read()
         self._commands = self._commands[-1:]
-        return bool(self._wire.is_quiet())
+        return bool(self.wire.is_quiet())
 
     def stop_before_decision(self, before: Callable[[], object] = lambda: None) -> "OpenTransaction":
         """Afterwards the home is stopped, and the participants have intents."""

@@ -4,6 +4,7 @@ import contextlib
 import os
 import random
 import shutil
+import socket
 import ssl
 import subprocess
 
@@ -395,7 +396,7 @@ class TestHostilePeers:
 
         assert is_served(node, context)
         assert slow[0].is_closed(within=5)
-        assert node.descriptor_count() < before + 25
+        assert node.descriptor_count() < before + 25 + 32  # Replicas and administrators have 32 spare places.
 
     def test_a_full_server_sends_its_error_encrypted(self, node):
         with node.wire() as first:
@@ -430,3 +431,19 @@ def test_a_replica_that_is_dropped_during_its_snapshot_gets_close_notify(node):
 
         while wire.socket.recv(1000):  # Raises SSLEOFError if the alert is missing.
             pass
+
+
+@pytest.mark.apus_only
+def test_clients_that_have_left_get_no_answer_to_their_hello(node, authority):
+    clients = [Records(node, authority.context()) for _ in range(50)]
+    assert is_served(node, authority.context())
+    node.pause()
+    for client in clients:
+        client.wire.send(client.hello())
+        client.wire.socket.shutdown(socket.SHUT_WR)
+    node.resume()
+
+    assert is_served(node, authority.context())
+    for client in clients:
+        with client.wire, contextlib.suppress(ConnectionResetError):
+            assert client.wire.socket.recv(1) == b""

@@ -103,7 +103,7 @@ package final class Forwarder {
     package var watchesElsewhere: Bool { router.watchesElsewhere }
     var isOfNode: Bool { ownProfile != nil }
     /// The estimated memory of the client's state. The gateway counts the requests and replies of jobs.
-    package var byteCount: Int { 640 + allStreams.count * LinkStream.ownByteCount }
+    package var byteCount: Int { 700 + allStreams.count * LinkStream.ownByteCount }
     var profile: ClientProfile { ownProfile ?? gateway.host.profile(of: session) }
 
     // MARK: Jobs

@@ -15,7 +15,7 @@ final class LinkStream: StreamEnd {
     }
 
     /// The memory of a stream at rest, with its entries in tables.
-    static let ownByteCount = 800
+    static let ownByteCount = 700
 
     let number: UInt32
     let link: OutgoingLink

@@ -12,7 +12,7 @@ extension Client {
     /// The estimated memory of the object and of its entries in lists.
     private static let ownByteCount = 1024
     /// What a remote session needs beyond that.
-    private static let remoteByteCount = 448
+    private static let remoteByteCount = 640
 
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.
     var memoryByteCount: Int {

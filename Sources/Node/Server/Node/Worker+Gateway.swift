@@ -152,7 +152,7 @@ extension Worker: GatewayHost {
         clients.noteActivity(of: client)
         send(forwarded: reply, to: client)
         if case .gateway(let forwarder) = client.role { fillInput(of: client, upTo: forwarder.wantedInputByteCount) }
-        if !client.input.isEmpty || client.isReadable { makeReady(client) }
+        if !client.input.isEmpty || client.isReadable { makeReady(client) } else { noteMemory(of: client) }
     }
 
     package func send(early reply: ReplyBuffer, to session: Session) { send(forwarded: reply, to: Client.of(session)) }
