@@ -162,6 +162,7 @@ PERFORMANCE = {
                 ["Apus"],
                 same(
                     failures.CRASH,
+                    failures.SILENCE,
                     failures.TWO_CRASHES,
                     failures.FULL,
                     failures.HUNG,

@@ -5,6 +5,7 @@ Each row has a new cluster from the files of `apus init`. One client writes thro
 
 import contextlib
 import itertools
+import signal
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -22,7 +23,8 @@ from wire import Closed, Push, Wire, wait_for
 TITLE = "Production: failures"
 CRASH = "the longest pause after the crash of a primary, s"
 TWO_CRASHES = "the same after two primaries die together"
-FULL = "the same after its disk is full"
+SILENCE = "the same if its connections stay open, as after a loss of power"
+FULL = "the same after the disk of a primary is full"
 HUNG = "the same after its disk hangs"
 REPLACED = "the time until a primary with a hung disk is replaced, s"
 UNANSWERED = "requests without a reply in a rolling restart, with notifications"
@@ -65,6 +67,12 @@ def pause(parent: Path, fault: Callable[[Recommended], contextlib.AbstractContex
 def killing(cluster: Recommended, keys: str) -> Iterator[None]:
     for node in [cluster.shard(key)[0] for key in keys]:
         node.kill()
+    yield
+
+
+@contextlib.contextmanager
+def silencing(cluster: Recommended) -> Iterator[None]:
+    cluster.shard("b")[0].process.send_signal(signal.SIGSTOP)
     yield
 
 
@@ -112,6 +120,7 @@ def unanswered_in_rolling_restart(parent: Path) -> int:
 def report_failures(folder: Path, _effort: Effort) -> None:
     def rows() -> Iterator[tuple[str, str]]:
         yield CRASH, f"{pause(folder, lambda cluster: killing(cluster, 'b'))[0]:.1f}"
+        yield SILENCE, f"{pause(folder, silencing)[0]:.1f}"
         yield TWO_CRASHES, f"{pause(folder, lambda cluster: killing(cluster, 'ab'))[0]:.1f}"
         yield FULL, f"{pause(folder, lambda cluster: sick_disk(cluster.shard('b')[0], 'full', 'write'))[0]:.1f}"
         longest, replaced = pause(folder, lambda cluster: sick_disk(cluster.shard("b")[0], "hang"))

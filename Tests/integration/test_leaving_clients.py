@@ -1,7 +1,9 @@
 """Clients do not notice that a node shuts down, is drained, or gives its role away."""
 
+import contextlib
 import signal
 import socket
+import time
 
 import pytest
 import redis
@@ -9,7 +11,7 @@ import redis
 from gateways import Repeater
 from nodes import free_port, wait_for_cluster
 from recommended import Recommended
-from wire import Error, Push, Wire, wait_for
+from wire import Closed, Error, Push, Wire, command, wait_for
 
 pytestmark = pytest.mark.apus_only
 
@@ -65,6 +67,45 @@ def test_a_transaction_that_has_begun_is_answered(node):
         assert idle.is_closed()
         assert wire.call("EXEC") == [1]
         assert wire.is_closed()
+
+
+def test_a_slow_reader_gets_the_replies_of_all_commands_that_have_run(start):
+    port = free_port()
+    node = start("apus", "--gateway-port", port, "--cluster-secret", "s" * 32, "--appendonly", "yes", cluster=True)
+    node.add_slots(0, 16383)
+    wait_for_cluster([node])
+    node.call("SET", "big", "x" * 100_000)
+    last = 0
+
+    with Wire((node.host, port)) as wire, contextlib.suppress(Closed):
+
+        def send(number):
+            with contextlib.suppress(OSError):
+                wire.send(command("INCR", "n") + command("GET", "big"))
+            time.sleep(0.008)
+            if number == 100:
+                node.process.send_signal(signal.SIGTERM)
+
+        with Repeater(send):
+            while True:
+                last = wire.read()
+                wire.read()
+                time.sleep(0.011)
+
+    assert node.wait() == 0
+    wait_for_cluster([node.start()])
+    assert node.call("GET", "n") == b"%d" % last
+
+
+def test_now_ends_the_wait_for_the_clients(node):
+    assert node.call("CONFIG", "SET", "gateway-drain-timeout", 60) == "OK"
+    with notified(node.gateway) as wire, node.wire() as administrator:
+        node.process.send_signal(signal.SIGTERM)
+        assert wire.read()[0] == b"MOVING"
+
+        administrator.send(command("SHUTDOWN", "NOW"))
+
+        assert node.wait(20) == 0
 
 
 def test_an_aborted_shutdown_opens_the_gateway_again(node):

@@ -10,7 +10,7 @@ from gateways import Repeater
 from nodes import wait_for_cluster
 from recommended import Recommended
 from sickness import sick_disk, stalling, with_sick_disks
-from wire import wait_for, wait_for_value
+from wire import Wire, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 
@@ -190,3 +190,82 @@ def test_a_change_that_needs_a_full_disk_is_refused(start, tmp_path):
     node.add_slots(101, 16383)
     node.restart()
     wait_for_cluster([node])
+
+
+@pytest.mark.parametrize("way", ["drain", "SIGTERM"])
+@pytest.mark.parametrize("place", [0, 1])
+def test_a_primary_that_leaves_gives_its_role_to_the_fit_replica(ward, way, place):
+    cluster = ward()
+    primary, *replicas = cluster.shard("b")
+    sick, fit = replicas[place], replicas[1 - place]
+
+    with sick_disk(sick, "hang"):
+        wait_for(lambda: all("is sick" in cluster.events(node) for node in cluster.nodes), 30, 0.2)
+        assert cluster.call(sick, "CLUSTER", "FAILOVER").endswith("nodes.conf, which cannot be saved now")
+        if way == "drain":
+            assert cluster.call(primary, "CLUSTER", "DRAIN") == "OK"
+        else:
+            assert primary.stop() == 0
+        wait_for(lambda: cluster.is_primary(fit), 30, 0.2)
+
+    assert "No replica has taken over" not in primary.log() and "starts a failover" not in sick.log()
+
+
+def test_a_primary_whose_disk_hangs_hands_over_at_sigterm(ward):
+    cluster = ward("--cluster-autopilot-replace-sick", "no")
+    primary, *replicas = cluster.shard("b")
+
+    with cluster.counting(replicas[0]), sick_disk(primary, "hang"):
+        wait_for(lambda: "sick-disk" in cluster.findings(primary), 30, 0.2)
+        primary.process.terminate()
+        wait_for(lambda: any(map(cluster.is_primary, replicas)), 30, 0.2)
+        assert "Perform auto failover" in primary.log()
+
+    assert primary.wait(60) == 0
+
+
+def test_a_write_that_waits_for_a_hung_disk_gets_an_answer(ward):
+    cluster = ward("--appendfsync", "always")
+    primary, entry = cluster.shard("b")[0], cluster.shard("a")[1]
+
+    with Wire((entry.host, entry.gateway_port), 40) as wire:
+        wire.call("AUTH", "app", (cluster.folder / "app-password").read_text().strip())
+        with sick_disk(primary, "hang", "sync"):
+            assert wire.call("INCR", "b").startswith("ERR The outcome of the write is unknown")
+            wait_for(lambda: "sick-disk" in cluster.findings(primary), 30, 0.2)
+
+
+def test_a_log_that_hangs_stops_nothing(start, tmp_path):
+    node = with_sick_disks(start, tmp_path)("apus", cluster=True)
+    log = tmp_path / "hanging.log"
+    node.kill()
+    node.options += ["--logfile", str(log), "--loglevel", "verbose"]
+    node.launch()
+    wait_for(lambda: log.exists() and "Ready to accept" in log.read_text())
+
+    with sick_disk(node, "hang", "any", log.name):
+        node.add_slots(0, 16383)
+        wait_for_cluster([node])
+        assert node.call("SAVE") == "OK"
+        assert "Cluster state changed: ok" not in log.read_text()
+
+    wait_for(lambda: "Cluster state changed: ok" in log.read_text())
+
+
+def test_a_node_that_cannot_save_outlasts_moves_and_a_longer_timeout(ward):
+    cluster = ward("--cluster-autopilot-replace-sick", "no", replicas=1)
+    sick, other = cluster.shard("b")[0], cluster.shard("a")[0]
+    sick_id, other_id = (cluster.call(node, "CLUSTER", "MYID") for node in (sick, other))
+
+    with sick_disk(sick, "full", "write", "nodes.conf"):
+        wait_for(lambda: all("is sick" in cluster.events(node) for node in cluster.nodes), 30, 0.2)
+        refusal = cluster.call(sick, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 3300, 3300, "NODE", other_id)
+        assert refusal.endswith("nodes.conf, which cannot be saved now")
+        assert cluster.call(other, "CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", 15495, 15495, "NODE", sick_id) == "OK"
+        wait_for(lambda: "cannot be saved now" in str(cluster.call(other, "CLUSTER", "GETSLOTMIGRATIONS")))
+        for node in cluster.nodes:
+            assert cluster.call(node, "CONFIG", "SET", "cluster-node-timeout", 5000) == "OK"
+        with cluster.counting(other):
+            assert cluster.is_primary(sick)
+
+    wait_for(lambda: "leaseTimeout 5000" in (sick.folder / "nodes.conf").read_text(), 30, 0.2)

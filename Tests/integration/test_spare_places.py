@@ -51,11 +51,18 @@ def test_an_administrator_keeps_the_place_in_a_flood(start):
         assert administrator.call("CONFIG", "SET", "maxclients", 10) == "OK"
 
 
+def test_an_administrator_with_a_name_may_test_the_connection(start):
+    node = start("apus", "--user", "root", "on", ">word", "~*", "+@all")
+    with full(node), node.wire() as wire:
+        assert wire.pipeline([("AUTH", "root", "word"), ("PING",), ("DBSIZE",)]) == ["OK", "PONG", 0]
+
+
 def test_a_user_without_the_right_is_no_administrator(start):
-    node = start("apus", "--user", "app", "on", ">word", "~*", "+@all", "-@admin")
+    node = start("apus", "--user", "app", "on", ">word", "~*", "+@all", "-@admin", "+module|list")
     with full(node), node.wire() as wire:
         assert wire.call("AUTH", "app", "word") == "OK"
         assert wire.call("CONFIG", "GET", "maxclients").startswith("NOPERM")
+        assert wire.call("MODULE", "LIST") != FULL
         assert wire.call("GET", "a") == FULL
 
 

@@ -21,6 +21,7 @@ package final class Log: Sendable {
         var timeFormat = LogTimeFormat.legacy
         var hidesUserData = true
         var usesSyslog = false
+        var writer: LogWriter?
     }
 
     private let settings = Mutex(Settings())
@@ -76,13 +77,20 @@ package final class Log: Sendable {
 
     package var goesToTerminal: Bool { settings.withLock { $0.path.isEmpty } && isatty(STDOUT_FILENO) == 1 }
 
+    /// From now on, a log on a disk that hangs blocks nobody. This starts a thread that lasts as long as the process.
+    package func writeInBackground() {
+        let writer = LogWriter()
+        settings.withLock { $0.writer = writer }
+    }
+
+    /// Call this before the process exits.
+    package func flush() { settings.withLock { $0.writer }?.flush() }
+
     private func append(_ text: String) {
-        let path = settings.withLock { $0.path }
-        let file = unsafe path.isEmpty ? STDOUT_FILENO : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
-        guard file >= 0 else { return }
-        // One call writes the whole text, so that lines of different threads do not mix in the log file.
-        _ = unsafe Array(text.utf8).withUnsafeBytes { unsafe Glibc.write(file, $0.baseAddress, $0.count) }
-        if !path.isEmpty { close(file) }
+        let (path, writer) = settings.withLock { ($0.path, $0.writer) }
+        guard let writer else { return LogWriter.write(text, to: path) }
+        let droppedCount = writer.add(text, to: path)
+        if droppedCount > 0 { warning("\(droppedCount) lines of the log were dropped, because its disk was too slow") }
     }
 }
 

@@ -93,6 +93,12 @@ package struct Transport: Sendable {
     }
 
     /// Ends the connection. Do not call this on a `duplicate`, which shares the TLS state: close only its `file`.
+    /// Ends the stream to the peer. The descriptor must still be closed.
+    package func endSending() {
+        tls?.end(on: file)
+        shutdown(file, Int32(SHUT_WR))
+    }
+
     package func close() {
         tls?.end(on: file)
         Glibc.close(file)
@@ -154,5 +160,13 @@ extension Connector {
             throw error
         }
         return transport
+    }
+}
+
+extension Socket {
+    /// The bytes that the kernel still has to deliver; 0 if it does not tell.
+    package static func unacknowledgedByteCount(of file: Int32) -> Int {
+        var count: Int32 = 0
+        return unsafe ioctl(file, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
     }
 }

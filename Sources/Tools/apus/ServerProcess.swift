@@ -54,6 +54,7 @@ final class ServerProcess: Sendable {
             try node.start(didListen: { writePIDFile(configuration) })
             try console?.start()
             daemon?.report(.listening)
+            if configuration.isClusterEnabled { log.writeInBackground() }
             handleSignals(&signals, for: node)
         } catch {
             if !error.isForTerminal || !configuration.logFile.isEmpty { log.warning(error.message) }
@@ -189,6 +190,7 @@ extension ServerProcess: NodeHost {
     func nodeDidEnd(failure: String?) {
         if let failure {
             daemon?.report(failure: failure)
+            log.flush()
             _exit(1)
         }
         supervisor.reportEnd(log)
@@ -198,6 +200,7 @@ extension ServerProcess: NodeHost {
             Files.remove(path)
         }
         log.warning("\(Product.name) is now ready to exit, bye bye...")
+        log.flush()
         _exit(0)
     }
 }

@@ -160,6 +160,17 @@ import Testing
         #expect(gauge.fitness.isSick && !gauge.needsRelief)
     }
 
+    @Test mutating func `shows a slow disk for which each reply waits`() {
+        for count in 0..<100 {
+            var signs = VitalSigns()
+            signs.replyWait = .milliseconds(100 * (count % 4))
+            (signs.diskWait, now) = (signs.replyWait, now + .milliseconds(100))
+            gauge.add(signs, at: now)
+        }
+
+        #expect(gauge.fitness.contains(.diskStalls))
+    }
+
     @Test mutating func `shows a process that stalls again and again, and does not blame its disk`() {
         tick(4, wait: .seconds(3), pause: .milliseconds(2500))
 

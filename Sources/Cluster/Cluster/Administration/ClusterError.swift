@@ -28,6 +28,7 @@ public enum ClusterError: Error, Equatable, Sendable {
     case failoverOnPrimary
     case primaryUnknown
     case primaryDown
+    case cannotSave
     case cannotReplicateMyself
     case cannotReplicateReplica
     case notEmptyEnoughToReplicate
@@ -114,6 +115,7 @@ public enum ClusterError: Error, Equatable, Sendable {
         case .failoverOnPrimary: "You should send CLUSTER FAILOVER to a replica"
         case .primaryUnknown: "I'm a replica but my master is unknown to me"
         case .primaryDown: "Master is down or failed, please use CLUSTER FAILOVER FORCE"
+        case .cannotSave: "This change needs nodes.conf, which cannot be saved now"
         case .cannotReplicateMyself: "Can't replicate myself"
         case .cannotReplicateReplica: "I can only replicate a master, not a replica."
         case .notEmptyEnoughToReplicate: "To set a master the node must be empty and without assigned slots."

@@ -31,6 +31,7 @@ enum Grants {
     /// Makes this node the owner of slots whose keys it has got from `source`.
     static func take(_ taken: SlotSet, from source: NodeID, _ core: inout ClusterCore) throws(ClusterError) {
         guard core.myself.isPrimary else { throw .migrationOnReplica }
+        guard !core.hasFailingNodesFile else { throw .cannotSave }
         guard let source = core.nodes.index(of: source), core.nodes[source].slots.intersection(taken) == taken else {
             throw .otherOwner
         }

@@ -99,6 +99,7 @@ enum MigrationRules {
     private static func checkMayMigrate(_ core: ClusterCore) throws(ClusterError) {
         guard core.myself.isPrimary else { throw .migrationOnReplica }
         guard !core.isYielding else { throw .migrationAfterRestart }
+        guard !core.hasFailingNodesFile else { throw .cannotSave }
         guard core.slots.importing.isEmpty else { throw .manualImport }
         guard core.slots.migrating.isEmpty else { throw .manualExport }
     }
@@ -155,6 +156,7 @@ enum MigrationRules {
         -> NodeIndex
     {
         guard core.myself.isPrimary else { throw .taskOnReplica }
+        guard !core.hasFailingNodesFile else { throw .cannotSave }
         guard core.slots.importing.isEmpty, core.slots.migrating.isEmpty else { throw .taskWithOpenSlots }
         var common: NodeIndex?
         for range in ranges.ranges {

@@ -24,13 +24,14 @@ public struct SlotRelease: Sendable {
 
     /// Call this before writes are paused, so that clients do not wait for the disk.
     public func prepare(_ state: inout ClusterState) {
-        guard state.handOver.canOffer(to: target, state.core) else { return }
+        guard state.handOver.canOffer(to: target, state.core), !state.core.hasFailingNodesFile else { return }
         state.handOver.prepareOffer(of: slots, name: name, &state.core)
     }
 
     /// Lets the target take the slots, when it has all their keys. Returns nil if this node can no longer offer them.
     public func permit(_ state: inout ClusterState, at now: Instant) -> Permission? {
         state.core.now = now
+        guard !state.core.hasFailingNodesFile else { return nil }
         guard state.handOver.canOffer(to: target, state.core) else {
             Grants.grant(slots, to: target, &state.core)
             return .grant

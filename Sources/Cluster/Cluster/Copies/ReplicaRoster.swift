@@ -60,6 +60,9 @@ public struct ReplicaRoster: Equatable, Sendable {
     /// Whether the replica is a member that could be elected.
     public func counts(_ claim: ReplicaClaim) -> Bool { witnesses.contains { $0.matches(claim) } }
 
+    /// Whether the replica counts, and is not sick.
+    public func isFit(_ claim: ReplicaClaim) -> Bool { separation(of: claim) ?? -1 >= 0 }
+
     /// Tells how unlikely a replica is to fail together with this node. Another zone counts more than another host.
     /// The number is negative for a sick replica.
     ///

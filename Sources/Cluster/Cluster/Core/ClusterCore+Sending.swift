@@ -148,7 +148,7 @@ extension ClusterCore {
         mark: MembershipMark.Flags = [],
         adding extra: PingExtension? = nil
     ) {
-        let timeout = type != .pong && receiver.map(readsTimeouts) == true ? nodeTimeout : nil
+        let timeout = receiver.flatMap { type != .pong && readsTimeouts($0) ? timeoutToName(to: $0) : nil }
         if type != .pong { links[id].unansweredSince.append(UnansweredPing(sent: now, namedTimeout: timeout)) }
         var heartbeat = Heartbeat(gossip: entries)
         let isCapable = receiver.map { nodes[$0].flags.contains(.understandsExtensions) } ?? false

@@ -73,7 +73,7 @@ struct Election: Sendable {
 extension Election {
     /// The reason why a replica does not replace its dead primary.
     enum Obstacle: Sendable {
-        case noFailover, noData, staleData, missingChanges
+        case noFailover, noData, staleData, missingChanges, cannotSave
 
         /// Nil if the settings and the age of the data allow an election. The caller checks for `missingChanges`.
         ///
@@ -108,6 +108,9 @@ extension Election {
             case .staleData:
                 "The primary is dead. This node does not replace it, because its copy of the data is too old "
                     + "(cluster-replica-validity-factor). CLUSTER FAILOVER FORCE on this node accepts that copy"
+            case .cannotSave:
+                "The primary has failed. This node does not replace it, because it cannot save nodes.conf. If no other "
+                    + "replica does, only this one has the last changes: repair its disk, and do not restart it"
             case .missingChanges:
                 "The primary has failed. This node does not replace it yet, because other replicas may have changes that "
                     + "clients know of (replica-write-quorum). If they are gone for good, run `apus cluster recover`, or "

@@ -116,16 +116,18 @@ struct Failover: Sendable {
     }
 
     private mutating func mayReplace(_ primary: NodeIndex, _ core: inout ClusterCore) -> Bool {
-        guard core.takesPart, core.standing.canSave else { return false }
-        if isElectionManual { return true }
+        guard core.takesPart else { return false }
+        if isElectionManual { return core.standing.canSave }
         let hasSlots = !core.nodes[primary].slots.isEmpty || !Candidacy.inheritedTransfers(core).kept.isEmpty
         guard core.nodes[primary].isFailed || core.nodes[primary].yields, hasSlots else {
             election.obstacle = nil
             core.survey.end()
             return false
         }
-        guard !Candidacy.awaitsOtherCandidate(core) else { return false }
-        let obstacle = obstacle(toReplacing: primary, &core)
+        guard !Candidacy.awaitsOtherCandidate(core), core.standing.canSave || core.hasFailingNodesFile else {
+            return false
+        }
+        let obstacle = core.standing.canSave ? obstacle(toReplacing: primary, &core) : .cannotSave
         // The answers to a new survey usually come within a moment.
         guard obstacle != .missingChanges || !core.survey.isNew(at: core.now) else { return false }
         if let obstacle, obstacle != election.obstacle { core.log(.warning, obstacle.text) }
@@ -279,6 +281,7 @@ struct Failover: Sendable {
         let isReachable =
             !core.nodes[primary].isFailed && core.nodes[primary].outbound.map { core.links[$0].isConnected } ?? false
         guard isReachable || mode != .agreed else { throw .primaryDown }
+        guard !core.hasFailingNodesFile else { throw .cannotSave }
 
         cancel(&core)
         switch mode {

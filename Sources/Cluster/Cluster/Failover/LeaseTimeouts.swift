@@ -39,6 +39,9 @@ extension ClusterCore {
         !readsTimeouts(index) || nodes[index].leaseTimes.confirmed?.timeout ?? .zero >= leaseTimeout
     }
 
+    /// A member that cannot save a longer timeout learns of it later.
+    func timeoutToName(to index: NodeIndex) -> Duration { nodes[index].canSave ? nodeTimeout : leaseTimeout }
+
     func readsTimeouts(_ index: NodeIndex) -> Bool {
         nodes[index].reported.featureLevel?.supports(.namedTimeouts) == true
     }
@@ -72,7 +75,7 @@ extension ClusterCore {
     /// Even a member that is no voter must know the longer timeout first, because it could take the place of one.
     mutating func raiseLeaseTimeoutIfConfirmed() {
         let former = leaseTimeout
-        guard former < nodeTimeout else { return }
+        guard former < nodeTimeout, standing.canSave else { return }
         let isConfirmed = nodes.indices.allSatisfy { index in
             index == .myself || nodes[index].isInHandshake
                 || nodes[index].reported.featureLevel?.supports(.namedTimeouts) == false

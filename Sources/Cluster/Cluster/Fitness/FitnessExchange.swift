@@ -63,6 +63,19 @@ struct FitnessExchange: Sendable {
     }
 }
 
+extension ClusterCore {
+    /// Whether a member is known to be sick, or cannot save.
+    package func isUnfit(_ index: NodeIndex) -> Bool {
+        let fitness = index == .myself ? standing.fitness : nodes[index].reported.fitness ?? []
+        return fitness.isSick || fitness.contains(.cannotSave)
+    }
+
+    /// Whether new `Commitments` would end this node, or block it. A save that is only late is no such fault.
+    var hasFailingNodesFile: Bool {
+        !standing.canSave && !standing.fitness.isDisjoint(with: [.diskErrors, .diskStalls, .delays])
+    }
+}
+
 extension ClusterNode {
     var isSick: Bool { reported.fitness?.isSick == true }
     var isStalling: Bool { reported.fitness?.contains(.processStalls) == true }

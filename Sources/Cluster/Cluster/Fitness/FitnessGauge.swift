@@ -4,6 +4,8 @@
 public struct VitalSigns: Sendable {
     /// The age of the oldest open wait for a disk.
     public var diskWait = Duration.zero
+    /// That of the append-only file, if replies wait for it (`appendfsync always`).
+    public var replyWait = Duration.zero
     public var hasDiskError = false
     /// Whether a primary would refuse writes because of that error.
     public var refusesWrites = false
@@ -34,6 +36,7 @@ struct FitnessGauge: Sendable {
     private static let notableDelay = Duration.seconds(1)
     /// Shorter waits and pauses are normal on a busy machine.
     private static let normalDiskWait = Duration.milliseconds(500)
+    private static let normalReplyWait = Duration.milliseconds(200)
     private static let normalPause = Duration.milliseconds(150)
 
     private var diskDelays = Delays()
@@ -47,8 +50,12 @@ struct FitnessGauge: Sendable {
     mutating func add(_ signs: VitalSigns, at now: Instant) {
         let isPaused = signs.pause >= Self.normalPause
         // A pause of the process also lengthens its waits for the disk.
-        let isWaiting = signs.diskWait >= Self.normalDiskWait && !isPaused
-        diskDelays.add(isWaiting ? ClusterState.tickInterval : .zero, endingAt: now)
+        let holdsReplies = signs.replyWait >= Self.normalReplyWait
+        let isWaiting = (signs.diskWait >= Self.normalDiskWait || holdsReplies) && !isPaused
+        diskDelays.add(
+            !isWaiting ? .zero : holdsReplies ? min(signs.replyWait, Self.normalDiskWait) : ClusterState.tickInterval,
+            endingAt: now
+        )
         pauses.add(isPaused ? signs.pause : .zero, endingAt: now)
 
         func limit(for symptom: Fitness) -> Duration { fitness.contains(symptom) ? Self.notableDelay : Self.sickDelay }

@@ -151,6 +151,7 @@ struct HandOver: Sendable {
     mutating func accept(_ transfer: SlotTransfer, readsUntil: Instant?, _ core: inout ClusterCore) throws(ClusterError)
     {
         guard core.myself.isPrimary else { throw .migrationOnReplica }
+        guard !core.hasFailingNodesFile else { throw .cannotSave }
         imports.add(.init(transfer: transfer, isWanted: true, isOffered: true, readsUntil: readsUntil))
         core.schedule([.save, .slotMap, .handOver])
     }

@@ -24,7 +24,8 @@ extension ClusterState {
 
     /// Answers MFSTART. A primary that cannot save an offer resigns instead.
     mutating func receiveManualFailoverStart(from replica: NodeIndex) {
-        guard !resignation.isActive else { return }
+        // A replica that cannot save its election would only make the writers wait.
+        guard !resignation.isActive, core.nodes[replica].canSave else { return }
         guard core.standing.canSave || !fitness.isSick else {
             if core.nodes[replica].replicaOf == .myself { resignation.request(core) }
             return

@@ -41,6 +41,7 @@ extension AutopilotDecision {
         mayFill: Bool = false,
         because reason: String
     ) -> AutopilotDecision {
+        guard !source.isSick else { return sickSource(source) }
         let bytesPerSlot = source.usage.dataBytes / source.place.slots.count + 1
         let count = max(1, min(count, Policy.moveLimits.slots, Policy.moveLimits.bytes / bytesPerSlot))
         let slots = SlotSet(Array(source.place.slots).suffix(count))
@@ -55,12 +56,17 @@ extension AutopilotDecision {
         )
     }
 
+    static func sickSource(_ source: Fleet.Member) -> AutopilotDecision {
+        .wait("\(source.name) should give slots away, but is sick.")
+    }
+
     /// A node with less free memory gets no slots, however small they are.
     private static let leastRoom = 256 << 10
 
     /// Why a node cannot get slots of this size now. It needs twice the room, so that it can go on taking writes.
     static func obstacle(on target: Fleet.Member, for byteCount: Int) -> AutopilotDecision? {
         if target.has(.cannotServe) { return .wait("\(target.name) should get slots, but cannot serve them yet.") }
+        if target.isSick { return .wait("\(target.name) should get slots, but is sick.") }
         guard let free = target.usage.freeBytes, free < 2 * byteCount else { return nil }
         return .wait("\(target.name) should get slots, but has too little memory below its maxmemory.")
     }

@@ -36,7 +36,7 @@ struct Balancer {
             var queue = [start][...]
             while let site = queue.popFirst() {
                 for shard in bySite[site] ?? [] {
-                    for replica in shard.copies where seen.insert(replica.site).inserted {
+                    for replica in shard.successors where seen.insert(replica.site).inserted {
                         queue.append(replica.site)
                         guard count(replica.site) <= count(start) - 2 else { continue }
                         let reason =
@@ -72,6 +72,7 @@ struct Balancer {
         else { return nil }
 
         let (source, target) = (shards[heavy].primary, shards[light].primary)
+        if source.isSick { return .sickSource(source) }
         let measure =
             !isWeighed
             ? "slots" : weights[heavy].load == 0 ? "memory" : weights[heavy].memory == 0 ? "load" : "memory and load"

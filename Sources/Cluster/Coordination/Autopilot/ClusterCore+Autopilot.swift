@@ -61,7 +61,8 @@ extension ClusterCore {
                 shard: node.shard,
                 report: node.isFailed ? nil : reports[node.id],
                 isExpired: isExpired || node.isFailed && node.isReplaced,
-                successor: node.succession.successor
+                successor: node.succession.successor,
+                isSick: isUnfit(index)
             )
         }
         return Fleet(members.sorted { $0.id < $1.id })

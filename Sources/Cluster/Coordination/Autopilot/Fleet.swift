@@ -12,6 +12,8 @@ struct Fleet {
         var isExpired = false
         /// The new node at the address of this dead one.
         var successor: NodeID?
+        /// Whether its disk or its process fails, so that it should get no role and no slots.
+        var isSick = false
 
         var id: NodeID { place.id }
         var name: String { place.name }
@@ -40,6 +42,8 @@ struct Fleet {
         var awaitsCopy: Bool { primary.has(.awaitsCopy) }
         /// The replicas that stay, and have the data.
         var copies: [Member] { others.filter { $0.stays && $0.has(.isInStep) && $0.place.primary == primary.id } }
+        /// Those of them that may get the role.
+        var successors: [Member] { copies.filter { !$0.isSick } }
     }
 
     private(set) var shards: [Shard]

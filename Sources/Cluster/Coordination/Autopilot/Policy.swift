@@ -92,7 +92,7 @@ struct Policy {
     private var spares: [Member] {
         let followed = Set(fleet.loose.filter(\.isAvailable).compactMap(\.place.primary))
         return fleet.loose.filter {
-            $0.isAvailable && ($0.place.primary != nil || $0.isEmptyPrimary && !followed.contains($0.id))
+            $0.isAvailable && !$0.isSick && ($0.place.primary != nil || $0.isEmptyPrimary && !followed.contains($0.id))
         }
     }
 
@@ -122,12 +122,13 @@ struct Policy {
 
     private func handOver() -> AutopilotDecision? {
         let shards = lasting.filter(\.primary.isDraining)
-        guard let shard = shards.first(where: { !$0.copies.isEmpty }) else {
+        guard let shard = shards.first(where: { !$0.successors.isEmpty }) else {
             return shards.first.map {
-                .wait("\($0.primary.name) is draining, and no replica that stays has its data yet.")
+                let lack = $0.copies.isEmpty ? "no replica that stays has its data yet" : "its replicas are sick"
+                return .wait("\($0.primary.name) is draining, and \(lack).")
             }
         }
-        return .failOver(to: shard.copies[0], from: shard.primary, because: "\(shard.primary.name) is draining.")
+        return .failOver(to: shard.successors[0], from: shard.primary, because: "\(shard.primary.name) is draining.")
     }
 
     private func dissolve() -> AutopilotDecision? {

@@ -86,11 +86,20 @@ struct Admission {
 
     /// Whether a client beyond `maxclients` may run a command for which it has the rights.
     func admitsOnSparePlace(_ command: Command, _ session: Session) -> Bool {
-        if command.flags.contains(.admin) { session.hasAdministered = true }
+        // Applications may have a few administrative commands, such as MODULE LIST, and the default user may be one.
+        let proofs = ["psync", "config|set"].compactMap(executor.core.table.command(declaredAs:))
+        if session.user.map({ proofs.contains(where: $0.allowsAnyCall) }) ?? true {
+            let isNamed = session.user.map { $0.name != User.defaultName } ?? false
+            if command.flags.contains(.admin)
+                || isNamed && command.group == .connection && !command.flags.contains(.noAuth)
+            {
+                session.hasAdministered = true
+            }
+        }
         let isAboutNode =
             !command.flags.isDisjoint(with: [.noAuth, .stale])
             && command.flags.isDisjoint(with: [.write, .readonly, .mayReplicate, .pubsub, .runsScript])
-        return isAboutNode || session.hasAdministered
+        return isAboutNode || command.flags.contains(.admin) || session.hasAdministered
     }
 
     // MARK: Refusals

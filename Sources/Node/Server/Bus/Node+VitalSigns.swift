@@ -25,6 +25,9 @@ extension Node {
     func vitalSigns(pause: Duration) -> VitalSigns {
         var signs = VitalSigns()
         signs.diskWait = .milliseconds(lifecycle.diskWaits.milliseconds())
+        if storage.appendOnlyFile.holdsReplies {
+            signs.replyWait = .milliseconds(appendOnlyWaitMilliseconds)
+        }
         signs.refusesWrites = core.conditions.read { $0.writeRefusal?.isAboutDisk == true }
         (signs.hasDiskError, signs.pause) = (!failingDiskParts.isEmpty, pause)
         return signs

@@ -63,6 +63,11 @@ struct ReplyGate {
         }
     }
 
+    /// The clients that wait for more of the append-only file than the disk has.
+    func clients(waitingBeyond syncedOffset: Int64) -> [Client] {
+        clients.filter { $0.held?.fileOffset ?? 0 > syncedOffset }
+    }
+
     /// Removes and returns all clients. Their replies stay held, so the caller must close them.
     mutating func takeAll() -> [Client] { exchange(&clients, with: []) }
 

@@ -88,7 +88,11 @@ extension Worker {
 
     /// Called at each tick while `isDrainingGateway` is set.
     func continueGatewayDrain() {
-        guard let deadline = node.gatewayDrain.withLock({ $0.deadline }) else { return isDrainingGateway = false }
+        guard let deadline = node.gatewayDrain.withLock({ $0.deadline }) else {
+            lingering.closeAll()
+            return isDrainingGateway = false
+        }
+        lingering.tend()
         // A sender of SHUTDOWN stays, because it must learn of a failure.
         let left = clients.all.filter { $0.forwarder != nil && $0.lastCommand?.name != "shutdown" }
         for client in left where executor.now >= deadline || mayLeave(client) { closeAfterReplies(client) }
@@ -96,6 +100,9 @@ extension Worker {
         let isOver = executor.now >= deadline + GatewayDrain.lastRepliesMilliseconds
         guard isOver || left.allSatisfy({ $0.isClosed || $0.waitsForData }) else { return }
         left.forEach(close)
+        lingering.tend()
+        guard isOver || lingering.isEmpty else { return }
+        lingering.closeAll()
         guard node.gatewayDrain.withLock({ $0.busyWorkers.remove(index) != nil && $0.busyWorkers.isEmpty }) else {
             return
         }

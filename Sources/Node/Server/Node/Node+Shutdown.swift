@@ -24,6 +24,8 @@ package struct PlannedShutdown: Sendable {
     var clients: [Ticket]
     /// Whether the shutdown has asked a replica to take over, or is ending, and cannot be aborted any more.
     var isFinal = false
+    /// Whether it waits for the clients of the gateway to leave.
+    var isDraining = false
 }
 
 extension Node {
@@ -40,7 +42,8 @@ extension Node {
 
     /// Repeats a requested shutdown that has failed, as soon as the data can be saved. The first worker calls it at each tick.
     func retryShutdownIfDue(_ executor: Executor) {
-        guard let options = shutdownRetry.withLock({ $0.dueOptions(at: executor.now) }),
+        // On a disk that hangs, each attempt would block the workers.
+        guard let options = shutdownRetry.withLock({ $0.dueOptions(at: executor.now) }), !isAppendOnlyFileStalling,
             canSave(options, executor.worker.configuration), !isShutdownRequested.exchange(true, ordering: .relaxed)
         else { return }
         shutdownRetry.withLock { $0.noteAttempt() }
@@ -57,10 +60,13 @@ extension Node {
     package func shutDown(_ options: ShutdownOptions, for client: Ticket?, _ executor: Executor) {
         guard !lifecycle.hasEnded else { return }
         let configuration = executor.worker.configuration
+        // NOW ends the wait for the clients, and takes the place of that shutdown.
+        let replaced = shutdown.withLock { $0?.isDraining == true && options.contains(.now) ? $0.take() : nil }
+        if replaced != nil { storage.confirmationWaits.remove(Self.shutdownWait) }
         let new = PlannedShutdown(
-            options: options,
+            options: options.union(replaced?.options.intersection(.failover) ?? []),
             deadline: executor.now + timeout(options, configuration),
-            clients: []
+            clients: replaced?.clients ?? []
         )
         let hasBegun = shutdown.withLock { shutdown in
             defer {
@@ -75,6 +81,7 @@ extension Node {
         guard configuration.hasGatewayPort, !options.contains(.now), !isUnsafe(options),
             options.contains(.force) || canSave(options, configuration)
         else { return pauseWrites(new, executor) }
+        shutdown.withLock { $0?.isDraining = true }
         let end = beginGatewayDrain(for: .shutdown, configuration)
         wait(new, until: end, for: { $0.isGatewayDrained }, executor) { $0.pauseWrites(new, $1) }
     }
@@ -94,7 +101,10 @@ extension Node {
     private func pauseWrites(_ plan: PlannedShutdown, _ executor: Executor) {
         var plan = plan
         plan.deadline = executor.now + timeout(plan.options, executor.worker.configuration)
-        shutdown.withLock { [deadline = plan.deadline] in $0?.deadline = deadline }
+        shutdown.withLock { [deadline = plan.deadline] in
+            $0?.deadline = deadline
+            $0?.isDraining = false
+        }
         archiver.logConfirmation()
         let waits = plan.deadline > executor.now && !areReplicasCurrent
         // A failover needs the pause, too: the successor must have the last change.
@@ -161,10 +171,14 @@ extension Node {
     /// The client id under which the shutdown waits in `ConfirmationWaits`. No real client has it.
     private static let shutdownWait: Int64 = -1
 
-    /// Whether all replicas have confirmed the last change, or this node is a replica itself.
+    /// Whether all replicas have confirmed the last change, or this node is a replica itself. Beside a fit replica, one
+    /// that stalls is not waited for.
     private var areReplicasCurrent: Bool {
-        let end = storage.changeLog.lastChangeOffset
-        return replication.primary != nil || replication.replicas.allSatisfy { $0.offset >= end }
+        guard replication.primary == nil else { return true }
+        let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
+        let roster = cluster?.roster.withLock { $0 } ?? ReplicaRoster()
+        let hasSuccessor = replicas.contains { roster.isFit($0.claim) }
+        return replicas.allSatisfy { $0.offset >= end || hasSuccessor && roster.isStalling($0.claim) }
     }
 
     /// Runs `body` with all partitions locked, as soon as no long command or MIGRATE is using keys.
@@ -250,7 +264,9 @@ extension Node {
         let (end, replicas) = (storage.changeLog.lastChangeOffset, replication.replicas)
         let current = replicas.filter { $0.nodeID != nil && $0.phase == .online && $0.offset >= end }
         let roster = cluster?.roster.withLock { $0 }
-        let successor = current.first { roster?.counts($0.claim) == true } ?? current.first
+        let successor =
+            current.first { roster?.isFit($0.claim) == true } ?? current.first { roster?.counts($0.claim) == true }
+            ?? current.first
         // All replicas get the command, and a replica that has not sent its node ID would not understand the command.
         // A program without a port is no replica.
         guard let id = successor?.nodeID, replicas.allSatisfy({ $0.nodeID != nil || $0.port == 0 }) else {
@@ -295,7 +311,9 @@ extension Node {
         guard storage.appendOnlyFile.status.withLock({ !$0.isOn || $0.hasBase && $0.writeError == nil }) else {
             return false
         }
-        return !wantsSnapshot(options, configuration) || storage.saver.canSave(configuration)
+        // On a disk that hangs, the probe would block this worker. Such a node should give its role away in any case.
+        return !wantsSnapshot(options, configuration) || lifecycle.diskWaits.milliseconds() >= 100
+            || storage.saver.canSave(configuration)
     }
 
     /// Returns whether the node may end. Otherwise it goes on, as a replica if it has handed over.

@@ -396,6 +396,8 @@ extension Worker {
         poller.unwatch(client.file)
         if case .exportTarget = client.role, !client.obstacles.contains(.killed) {
             node.slotMigrations.answerRequests(on: client.transport)
+        } else if isDrainingGateway, client.forwarder != nil, !client.isPeerClosed {
+            lingering.add(client.transport)
         } else {
             client.transport.close()
         }

@@ -11,6 +11,15 @@ internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization
 
+extension Node {
+    /// The age of the oldest open call for the append-only file, or for the spool, which gets each change first. Thread: any.
+    var appendOnlyWaitMilliseconds: Int64 {
+        max(lifecycle.diskWaits.milliseconds(for: .appendOnlyFile), lifecycle.diskWaits.milliseconds(for: .spool))
+    }
+
+    var isAppendOnlyFileStalling: Bool { appendOnlyWaitMilliseconds >= 1000 }
+}
+
 extension Worker {
     /// Whether replies must wait now.
     ///
@@ -25,7 +34,10 @@ extension Worker {
     }
 
     private func isUnsafe(usesData: Bool) -> Bool {
-        let waitsForDisk = !replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
+        // An administrator must be able to look at a node whose disk hangs.
+        let waitsForDisk =
+            !replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
+            && (usesData || !node.isAppendOnlyFileStalling)
         return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
     }
 
@@ -112,6 +124,18 @@ extension Worker {
             node.replication.writeQuorum.hasConfirmed($0)
         }
         abandonReplies(of: overdue)
+        if node.isAppendOnlyFileStalling { abandonUnsavedReplies(isReplaced: isReplaced) }
+    }
+
+    /// As in Redis, a client of a primary waits for a disk without a limit. A client of the gateway must not, because its
+    /// connection also serves the other shards.
+    private func abandonUnsavedReplies(isReplaced: Bool) {
+        let waiting = replyGate.clients(waitingBeyond: node.storage.appendOnlyFile.syncedOffset)
+        for client in waiting where !client.isClosed && !client.sendsChanges && !client.isReplica {
+            guard isReplaced || client.isRemote && client.held?.deadline ?? .max <= executor.now else { continue }
+            closeUnconfirmed(client, because: Self.unsavedText)
+        }
+        replyGate.removeClosed()
     }
 
     /// Learns whether the append-only file can be written. If not, all clients with held replies are disconnected,

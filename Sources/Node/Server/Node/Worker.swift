@@ -31,6 +31,8 @@ package final class Worker: @unchecked Sendable {
     var acceptor = Acceptor()
     var sparePlaces = SparePlaces()
     var isDrainingGateway = false
+    /// The connections of the gateway that the drain has ended.
+    var lingering = LingeringSockets()
     var replyGate = ReplyGate()
     var pushBatch = PushBatch()
     package var primaryFeed = PrimaryFeed()
