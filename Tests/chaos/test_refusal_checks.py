@@ -1,6 +1,7 @@
 """The checks of messages, of clients that have left, and of refused transactions."""
 
 import random
+from collections import Counter
 from types import SimpleNamespace
 
 import pytest
@@ -8,7 +9,7 @@ import pytest
 from histories.gateway_history import Exchange
 from histories.history import Kind
 from histories.leaving_clients import JOBS, check_queue, require_free_places
-from histories.message_history import Delivery, MessageHistory
+from histories.message_history import Delivery, MessageHistory, Sending, Subscription
 from histories.transaction_history import TransactionHistory
 from histories.transaction_workload import with_scripts
 from servers import Unsettled
@@ -31,10 +32,30 @@ from wire import Error
 )
 def test_messages_arrive_at_most_once_and_acknowledged_ones_in_order(subscriptions, expected):
     history = MessageHistory()
-    history.acknowledged = {"a-1", "a-2", "a-10", "b-1"}
+    history.acknowledged = dict.fromkeys(["a-1", "a-2", "a-10", "b-1"], Sending(0, 0))
     for messages in subscriptions:
-        history.add_subscription("a1").extend(Delivery(message, 0) for message in messages.split())
+        history.subscriptions.append(Subscription("a1", messages=[Delivery(each, 0) for each in messages.split()]))
     assert [anomaly.kind for anomaly in history.anomalies()] == expected
+
+
+@pytest.mark.parametrize(
+    ("messages", "events", "in_failure", "as_planned"),
+    [
+        ("a-1", "set expire expired", [], []),
+        ("", "set", [], [Kind.MISSED]),
+        ("a-1", "expired", [], [Kind.MISSED]),
+        ("a-1", "set del", [], [Kind.REPEATED]),
+        ("a-1", "set expired expired", [], [Kind.REPEATED]),
+        ("a-1", "set set", [Kind.REPEATED], [Kind.REPEATED]),
+    ],
+)
+def test_without_a_failure_each_message_and_event_arrives_once(messages, events, in_failure, as_planned):
+    history = MessageHistory()
+    history.acknowledged = {"a-0": Sending(0, 2), "a-1": Sending(2, 3, True), "a-2": Sending(9, 9.8)}
+    heard = [Delivery(each, 3) for each in messages.split()]
+    history.subscriptions.append(Subscription("a1", 1, 10, heard, Counter(("a-1", each) for each in events.split())))
+
+    assert [[each.kind for each in history.anomalies(flag)] for flag in (False, True)] == [in_failure, as_planned]
 
 
 @pytest.mark.parametrize(("values", "count"), [(JOBS, 0), (JOBS[1:], 1), ([*JOBS[1:], b"late"], 1)])

@@ -41,6 +41,7 @@ class Kind(enum.Enum):
     BEHIND = "old values after another part of the transaction was seen"
     OVERTAKEN = "messages after a later one of their publisher"
     REPEATED = "messages that arrived twice"
+    MISSED = "messages or events that did not arrive"
     ABANDONED = "changes by commands whose clients had left"
     LINGERING = "clients that had left, but kept their places"
     MISCOUNTED = "queries that have not counted each document once"

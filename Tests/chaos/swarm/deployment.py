@@ -152,6 +152,8 @@ class Deployment:
             directives |= {"standby-of": self.source.archive_url, "archive-url": self.archive_url}
             directives |= {"cluster-seeds": " ".join(self._seeds), "cluster-autopilot-nodes": len(self._seeds)}
             directives["cluster-autopilot-replicas"] = self.shape.replica_count
+        if Feature.MESSAGES in draw:
+            directives["notify-keyspace-events"] = "Kg$x"
         if Feature.OTHER_COPIES in draw:
             directives |= {"repl-diskless-sync": "no", "repl-diskless-load": "swapdb"}
         if Feature.EVICTION in draw:

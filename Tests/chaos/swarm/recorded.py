@@ -18,7 +18,8 @@ from histories.workload import Workload
 from layout import Layout
 from servers import Server, Unsettled, Violation
 from settings import PATIENCE_SECONDS
-from swarm.catalog import Control, Feature
+from swarm.catalog import Control, Fault, Feature
+from swarm.draw import Round
 from swarm.findings import Check, Finding
 from swarm.site import Site
 
@@ -27,6 +28,8 @@ RATE = 40
 #: Without a protection, an anomaly shows only for a moment.
 CONTROL_RATE = 1000
 BURST_SECONDS = 0.25
+#: With only these faults, each message and event arrives once.
+PLANNED = {Fault.FAILOVER, Fault.MOVE_SLOTS, Fault.MOVE_KEYS, Fault.SAVE}
 
 
 class Histories:
@@ -41,13 +44,16 @@ class Histories:
         self._search = SearchWorkload(site.nodes, lists, self._chance)
         self._messages = MessageHistory()
         self._round_count = 0
+        self._is_planned = False
         self._has_run = False
         if Feature.SEARCH in site.draw:
             site.send([self._search.definition])
 
     @contextlib.contextmanager
-    def running(self, layout: Layout) -> Iterator[None]:
+    def running(self, layout: Layout, faults: Round) -> Iterator[None]:
         """Runs the clients on new keys."""
+        # In real time, a busy machine delays any message.
+        self._is_planned = self._site.draw.is_in_lockstep and set(faults.faults) <= PLANNED
         site, draw = self._site, self._site.draw
         self._round_count += 1
         self._has_run = True
@@ -85,7 +91,7 @@ class Histories:
         keys = [history.key for history in lists] + [key for each in others for key in each.keys]
         final = site.fleet.wait_until(lambda: self._read_at_rest(keys))
         site.send([("DEL", key) for key in keys if final[key]])
-        anomalies = self._messages.anomalies() + self._search_anomalies(may_have_evicted)
+        anomalies = self._messages.anomalies(self._is_planned) + self._search_anomalies(may_have_evicted)
         self._require_successes(lists, others)
         if not may_have_evicted:
             anomalies += _anomalies(lists, others, final)

@@ -122,7 +122,7 @@ class Rounds:
             self._require_pipeline_runs()
             scene = self._scene(topology.prepare(site, faults.operation))
             if faults.operation not in WITHOUT_CLIENTS:
-                with self._histories.running(scene.layout), self._watching_progress(faults, scene):
+                with self._histories.running(scene.layout, faults), self._watching_progress(faults, scene):
                     self._cause_under_load(faults, scene)
         end = time.time()
         if faults.operation in WITHOUT_CLIENTS:

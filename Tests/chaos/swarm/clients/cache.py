@@ -48,11 +48,18 @@ class Cache(Client):
             self._call(wire, ("PING",))
             return
         self._copies[key] = None
-        reply = self._call(wire, reading(key))
+        reply = self._call(wire, reading(key)) if self._chance.random() < 0.7 else self._read_beside_write(wire, key)
         if isinstance(reply, Error):
             self._copies.pop(key, None)
         elif key in self._copies:
             self._copies[key] = tokens_in(reply)
+
+    def _read_beside_write(self, wire: Wire, key: Key) -> Any:
+        """The transaction usually spans two shards, so a recovery may commit the read."""
+        for words in ("MULTI",), reading(key), ("SET", f"cache:{self._chance.randrange(8)}", 1):
+            self._call(wire, words)
+        reply = self._call(wire, ("EXEC",))
+        return reply if isinstance(reply, Error) else reply[0]
 
     def _call(self, wire: Wire, words: Words) -> Any:
         wire.send(command(*words))

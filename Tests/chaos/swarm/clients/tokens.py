@@ -89,9 +89,15 @@ class TokenWriter(Client):
     def _write(self, wire: Wire, form: Form, writes: Sequence[tuple[bytes, tuple[Key, ...]]]) -> None:
         """The last replies belong to the writes, one to each. None stands for a lost reply."""
         replies: list[Any] = [None] * len(writes)
+        commands = [adding(key, token) for token, keys in writes for key in keys]
+        if form is Form.TRANSACTION:
+            # None of them may pass its exemptions on to the writes.
+            others: list[Words] = [("PUBLISH", "none", 1), ("SPUBLISH", commands[0][1], 1), ("PING",), ("TIME",)]
+            for words in self._chance.sample(others, self._chance.randint(0, 2)):
+                commands.insert(self._chance.randint(0, len(commands)), words)
         sent = time.time()
         try:
-            replies = wire.pipeline(form.wrap([adding(key, token) for token, keys in writes for key in keys]))
+            replies = wire.pipeline(form.wrap(commands))
         finally:
             for (token, keys), reply in zip(writes, replies[-len(writes) :], strict=True):
                 self._ledger.add(Write(token, keys, outcome_of(reply), sent, time.time()))
