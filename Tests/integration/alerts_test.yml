@@ -32,16 +32,6 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
 
-  - name: ApusSickNode
-    interval: 1m
-    input_series:
-      - {series: 'apus_finding{job="apus", instance="bad", kind="sick-disk", severity="warning"}', values: 1x2}
-      - {series: 'apus_finding{job="apus", instance="good", kind="slow-disk", severity="warning"}', values: 1x2}
-    promql_expr_test:
-      - expr: count by (job, instance, severity) (ALERTS{alertname="ApusSickNode", alertstate="firing"})
-        eval_time: 2m
-        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
-
   - name: ApusRefusesCommands
     interval: 1m
     input_series:
@@ -50,6 +40,16 @@ tests:
     promql_expr_test:
       - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusRefusesCommands", alertstate="firing"})
         eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusSickNode
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="sick-disk", severity="warning"}', values: 1x2}
+      - {series: 'apus_finding{job="apus", instance="good", kind="slow-disk", severity="warning"}', values: 1x2}
+    promql_expr_test:
+      - expr: count by (job, instance, severity) (ALERTS{alertname="ApusSickNode", alertstate="firing"})
+        eval_time: 2m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
 
   - name: ApusSlowCommands

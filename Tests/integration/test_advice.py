@@ -379,7 +379,7 @@ def test_a_forgotten_node_is_met_again(shop):
 
 @covers("unreachable-node", "cluster-down")
 def test_a_lost_write_quorum_and_a_lost_majority_are_recovered(start, tmp_path):
-    shop = Shop(start, tmp_path)
+    shop = Shop(start, tmp_path, 2, "--cluster-voters", "primaries")
     shop.gateway("MSET", "a", 1, "b", 2, "c", 3)
     primary, *replicas = shop.shard("a")
     for node in replicas:

@@ -421,16 +421,16 @@ class TestOpenSlots:
         """
         first, second = Pair(start, "apus", "--cluster-node-timeout", 4000, workers=workers)
         change, look = ("CLUSTER", "SETSLOT", 3000, "STABLE"), ("CLUSTER", "INFO")
-        counts = []
-        with first.wire() as publisher, second.wire() as wire, Repeater(lambda _: publisher.call("PUBLISH", "c", "m")):
-            for _ in range(20):
+        counts, subscriber = [], second.wire()
+        subscriber.call("SUBSCRIBE", "c")
+        with subscriber, first.wire() as sender, second.wire() as wire, Repeater(lambda _: sender.call("PUBLISH", "c", 1)):
+            while len({count for count, _ in counts}) < 20:
                 began = time.monotonic()
                 replies = wire.pipeline([("MULTI",), change, look, *[change] * 10, look, ("EXEC",)])[-1]
                 if time.monotonic() - began < 0.5:  # The node waits no longer than that.
                     counts.append([re.search(rb"messages_received:(\d+)", replies[at])[1] for at in (1, -1)])
 
         assert all(earlier == later for earlier, later in counts), counts
-        assert counts[0] != counts[-1]
 
     def test_open_slots_remain_open_after_a_restart(self, start, workers):
         pair = Pair(start, "apus", workers=workers)

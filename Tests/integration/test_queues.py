@@ -59,9 +59,11 @@ def test_a_flood_of_messages_reaches_other_nodes_and_evicts_nothing(start, worke
     before = fill(sender)
     received = int(receiver.info().get("cluster_stats_messages_publish_received", 0))
 
-    publish(sender, 300)
+    with receiver.wire() as subscriber:
+        subscriber.call("SUBSCRIBE", "new")  # Its node gets all channels that begin like this.
+        publish(sender, 300)
 
-    wait_for_value(received + 30_000, lambda: int(receiver.info()["cluster_stats_messages_publish_received"]))
+        wait_for_value(received + 30_000, lambda: int(receiver.info()["cluster_stats_messages_publish_received"]))
     assert sender.call("DBSIZE") > 0.95 * before and sender.peak_megabytes() < 100
 
 

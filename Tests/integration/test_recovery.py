@@ -45,7 +45,7 @@ def test_a_lost_shard_and_then_a_write_quorum_return(start, tmp_path):
 
 
 def test_a_primary_that_restarts_empty_without_a_majority_does_not_empty_its_replicas(start, tmp_path):
-    cluster = Recommended(start, tmp_path, 2, "--appendonly", "no", "--save", "")
+    cluster = Recommended(start, tmp_path, 2, "--appendonly", "no", "--save", "", "--cluster-voters", "primaries")
     store(cluster, "old")
     restarting = cluster.shard("{a}")[0]
     kill(cluster.shard("{b}")[0], cluster.shard("{c}")[0], restarting)
