@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from gateways import Cluster, Repeater, SharedCluster, counter, fields, multi, start_member
+from gateways import Cluster, ReadOnly, Repeater, SharedCluster, counter, fields, multi, start_member
 from wire import command, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
@@ -138,6 +138,17 @@ class TestConsumers:
 
         assert all(each.read().startswith(("NOGROUP", "UNBLOCKED")) for each in group)
 
+    def test_those_of_an_entry_node_that_hangs_are_soon_passed_over(self, cluster, wire):
+        hanging = cluster.replica(1)
+        for _ in range(120):
+            cluster.block(hanging, *self.READ)
+        healthy = cluster.block(cluster.primaries[2], *self.READ)
+        hanging.pause()
+
+        wire.call("XADD", "{b}", "1-1", "f", "v")
+
+        assert not healthy.is_quiet(4), "one after the other, they would take six seconds"
+
     def test_an_idle_one_gets_no_error_from_a_dying_node(self, cluster, wire):
         consumer = cluster.connect(cluster.primaries[2])
         assert not consumer.call(*self.READ[:7], 1200, *self.READ[8:])
@@ -193,6 +204,19 @@ class TestMessages:
                     subscriber.call(kind, f"{number}:reply")
                     publisher.call("PUBLISH", f"{number}:reply", number)
                     assert int(subscriber.read()[-1]) == number
+
+    def test_a_subscription_that_waits_splits_no_transaction_and_is_confirmed(self, cluster):
+        with cluster.primaries[1].wire() as wire, cluster.primaries[1].wire() as mute:
+            with self.publishing(cluster):
+                pass
+            cluster.primaries[0].pause()
+
+            wire.send(b"".join(command(*each) for each in multi("SET {c} 1", "SUBSCRIBE fresh", "SET {c} 2")))
+            mute.send(command("CLIENT", "REPLY", "OFF") + command("SUBSCRIBE", "other"))
+
+            with ReadOnly(cluster.replica(1)).wire() as reader:
+                assert wait_for(lambda: reader.call("GET", "{c}"), every=0.002) == b"2"
+            assert mute.read() == [b"subscribe", b"other", 1]
 
     def test_a_subscriber_waits_only_briefly_for_a_publisher_that_hangs(self, cluster):
         with cluster.primaries[0].wire() as publisher, cluster.primaries[1].wire() as subscriber:

@@ -123,8 +123,9 @@ def test_a_cache_learns_of_the_keys_that_a_recovery_has_read_for_it(cluster):
         [("SET", "{b}x", 1), ("PUBLISH", "news", 1)],
         [("SET", "{b}x", 1), ("PING",)] * 2000,
         [("SELECT", 8), ("SET", "x", 1), ("SELECT", 0)],
+        [("SET", "{b}x", 1), ("WAIT", 0, 0)],
     ],
-    ids=["transaction", "message", "long", "databases"],
+    ids=["transaction", "message", "long", "databases", "wait"],
 )
 @pytest.mark.parametrize("last", ["SET {c}%d 1", "MSET {c}%d 1 {b}y 1"])
 def test_a_client_that_closes_at_once_gets_all_its_commands_run(cluster, first, last):
@@ -155,3 +156,12 @@ def test_a_full_entry_node_runs_a_script_for_a_shard_with_room(cluster):
     for key in "{b}", "{c}":
         assert entry.gateway.call("EVAL", source, 0, key) == 1
     assert is_error(entry.gateway.call("EVAL", source, 0, "{a}"), "OOM")
+
+
+def test_a_full_entry_node_keeps_the_scripts_that_it_can_run(cluster):
+    entry = cluster.primaries[2]
+    assert entry.call("CONFIG", "SET", "maxmemory", 1) == "OK"
+    for other in cluster.primaries[:2]:
+        other.pause()
+
+    assert entry.gateway.call("EVAL", "return 1", 0) == 1

@@ -106,10 +106,18 @@ package final class Gateway {
         for forwarder in forwarders.valuesByKey { forwarder.topologyDidChange(hasNewOwners: hasNewOwners) }
     }
 
-    /// The slot for commands on data that name no key.
-    func homeSlot(for flags: CommandFlags, in database: Int) -> Int {
-        flags.contains(.runsScript) && executor.core.memory.room < 0
-            ? topology.foreignHomeSlot(in: database) : topology.homeSlot(in: database)
+    /// The slot for commands on data that name no key. A script that this node would refuse for its memory may have room
+    /// on the shards that it uses, so it goes to another shard that answers.
+    func homeSlot(for flags: @autoclosure () -> CommandFlags, in database: Int) -> Int {
+        let home = topology.homeSlot(in: database)
+        guard executor.core.memory.room < 0, topology.placement.slot(ofDatabase: database) == nil,
+            flags().isSuperset(of: [.runsScript, .denyoom])
+        else { return home }
+        let other = topology.shards.first { shard in
+            guard shard.firstSlot != home, let link = topology.map.member(shard.primary).map(link) else { return false }
+            return !link.hasFailed && !link.isSilent
+        }
+        return other?.firstSlot ?? home
     }
 
     /// Closes records of transactions across shards.

@@ -42,11 +42,6 @@ public final class Topology {
     /// The slot for a command on data that names no key.
     public func homeSlot(in database: Int) -> Int { placement.slot(ofDatabase: database) ?? homeSlot }
 
-    /// The same for an entry node whose memory is full. A script may then still have room on the shards that it uses.
-    public func foreignHomeSlot(in database: Int) -> Int {
-        placement.slot(ofDatabase: database) ?? shards.first { $0.firstSlot != homeSlot }?.firstSlot ?? homeSlot
-    }
-
     /// Returns the shards that may have keys of some databases.
     ///
     /// - Parameter departures: see `RetryHints`.

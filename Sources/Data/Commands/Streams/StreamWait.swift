@@ -21,6 +21,10 @@ package enum StreamWait: Sendable {
     package func news(of key: Key, in database: Int, _ call: Call) -> News {
         let selected = exchange(&call.database, with: database)
         defer { call.database = selected }
+        // A value that has become cold has not changed just now. Its consumer will load it without blocking the worker.
+        if call.keyspace(of: key).lookUpKey(key, in: database)?.isCold == true {
+            return if case .entriesOfGroup(let name) = self { .forOne(ofGroup: name) } else { .forAll }
+        }
         guard let value = try? call.find(key, as: StreamValue.self) else { return .forAll }
         switch self {
         case .entries(let last): return value.lastValidID > last ? .forAll : .nothing

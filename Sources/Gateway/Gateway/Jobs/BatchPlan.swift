@@ -129,7 +129,10 @@ struct BatchPlan {
         topology.placement.forEachSlot(of: command, arguments, in: database) {
             keys.append(Key(number: keys.count - start, slot: $0))
         }
-        let slot = start < keys.count ? keys[start].slot : gateway.homeSlot(for: command.flags, in: database)
+        let slot =
+            start < keys.count
+            ? keys[start].slot
+            : gateway.homeSlot(for: ShardAccess(gateway.executor).flags(of: command, arguments), in: database)
         parts.append(
             Part(operation: operations.count, request: range, slot: slot, keys: start..<keys.count, writes: writes)
         )

@@ -87,7 +87,7 @@ final class Broadcast: GatewayJob {
     }
 
     func advance(_ client: Forwarder, _ reply: ReplyBuffer) -> Bool {
-        if blocks { client.noteBlocked() }
+        if blocks { blockIfDue(client) }
         if let unblockingReply {
             reply.append(unblockingReply)
             return true
@@ -104,6 +104,12 @@ final class Broadcast: GatewayJob {
         if merge == .minimum, hasLostWrites(client) { replies.append(Array(zeros.utf8)) }
         replies.withEachBytes { merge.write($0, to: reply) }
         return true
+    }
+
+    /// A blocked client that hangs up loses its next commands, and WAIT often has nothing to wait for.
+    private func blockIfDue(_ client: Forwarder) {
+        let time = (startTime ?? client.gateway.now) + 50
+        if client.gateway.now >= time { client.noteBlocked() } else { client.wake(at: time) }
     }
 
     /// The error that says the most. That of a shard whose slots have changed since counts, too.

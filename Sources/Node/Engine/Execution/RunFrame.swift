@@ -24,6 +24,8 @@ struct RunFrame {
     private(set) var isInScript = false
     /// Whether the running transaction must pause until another thread has written a part of its reply.
     private var mustPause = false
+    /// How many waiting clients of a line a ready key signals.
+    var signalCount = 1
     /// See `KeyEventPublisher.removingMovedKeys`.
     var removesMovedKeys = false
     /// Whether the next command of the running transaction is about the cluster.

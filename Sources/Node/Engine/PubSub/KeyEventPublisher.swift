@@ -59,8 +59,10 @@ public struct KeyEventPublisher {
     /// Whether the running command only takes a key to another shard.
     private func movesKey(_ key: Bytes, database: Int) -> Bool {
         guard !executor.frame.removesMovedKeys else { return true }
-        guard executor.session?.movesKeys(with: executor.call.command) == true else { return false }
-        return executor.presence(ofSlot: executor.placement.slot(of: key, in: database)) != .served
+        guard let session = executor.session, !session.isRouted, session.movesKeys(with: executor.call.command) else {
+            return false
+        }
+        return executor.presence(ofSlot: executor.placement.slot(of: key, in: database)) == .importing
     }
 
     /// Runs `body`, which removes keys that another shard has taken.

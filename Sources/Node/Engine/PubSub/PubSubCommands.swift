@@ -117,7 +117,8 @@ public enum PubSubCommands {
             call.reply.subscription(kind.subscribingWord, call.arguments[index], call.session, kind)
         }
         guard !missing.isEmpty else { return }
-        call.executor.host.askForMessages(prefixes: missing, then: call.leaveGap(pausesTransaction: true))
+        // A transaction must stay whole, so only its reply waits.
+        call.executor.host.askForMessages(prefixes: missing, then: call.leaveGap())
     }
 
     /// Ends the subscriptions that the call names, or all of this kind. There is a reply even if there are none.

@@ -3,7 +3,8 @@
 //
 // Each change of a list or sorted set signals one client, so that a hundred waiting workers do not all ask for
 // one element. Its pop is a change too, which signals the next if elements are left. The client may also not
-// come. So the next one looks again after a moment. The consumers of a stream's group form such a line, too.
+// come. So the next one looks again after a moment, and then signals four times as many, because a whole entry node may hang.
+// The consumers of a stream's group form such a line, too.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -24,6 +25,12 @@ extension Executor {
     /// wait has ended.
     func signal(_ wait: Wait, of key: Key, _ awaited: AwaitedKey, _ counts: inout SignalCounts) -> Bool {
         guard !wait.hasEnded else { return false }
+        // It may have been the next in line for its other keys.
+        defer {
+            for item in wait.items where item.key != awaited && wait.hasEnded {
+                core.observers[item.partition].waits.makeReady(item)
+            }
+        }
         guard wait.type == .stream else { return signal(wait, earlierCount: &counts.ofKey) }
         for item in wait.items where item.key == awaited {
             switch item.streamWait?.news(of: key, in: awaited.database, call) ?? .forAll {
@@ -36,14 +43,22 @@ extension Executor {
     }
 
     private func signal(_ wait: Wait, earlierCount: inout Int) -> Bool {
-        guard earlierCount == 0 else {
-            let time = now + Self.claimMilliseconds
-            if earlierCount == 1 { post(.perform { $0.setRetryTime(time, of: wait) }, to: wait.session.worker) }
+        let count = frame.signalCount
+        guard earlierCount < count else {
+            if earlierCount == count {
+                post(
+                    .perform { [time = now + Self.claimMilliseconds] executor in
+                        wait.signalCount = min(4 * count, 1 << 20)
+                        executor.setRetryTime(time, of: wait)
+                    },
+                    to: wait.session.worker
+                )
+            }
             earlierCount += 1
             return false
         }
         guard signalAtOnce(wait) else { return false }
-        earlierCount = 1
+        earlierCount += 1
         return true
     }
 

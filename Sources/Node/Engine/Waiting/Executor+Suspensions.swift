@@ -61,7 +61,10 @@ extension Executor {
         session.suspension = nil
         guard hasRun else { return host.resume(session, with: nil) }
         if reply.hasOverflowed { session.obstacles.insert(.killed) }
-        mute(session, since: 0)
+        mute(
+            session,
+            since: session.lastCommand?.repliesWithPushes == true && session.replyMode != .forbidden ? reply.mark : 0
+        )
         host.resume(session, with: reply)
     }
 

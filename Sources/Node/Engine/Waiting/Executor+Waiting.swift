@@ -209,6 +209,8 @@ extension Executor {
             // The command does not run directly: if several clients wait for the same keys, the first one must be
             // served first.
             var nextTime: Int64?
+            frame.signalCount = wait.signalCount
+            defer { frame.signalCount = 1 }
             let isDone = tryWithPartitions(wait.partitions) {
                 guard !isHeldBack(wait.command.flags) else {
                     nextTime = now + 10  // The end of a pause does not retry blocked commands.

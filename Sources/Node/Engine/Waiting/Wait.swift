@@ -15,8 +15,8 @@ struct AwaitedKey: Hashable {
     let hash: UInt64
 }
 
-/// Thread: any for constants and atomics. `session`, `retryTime`, `isLate` and `heapIndex` belong to the client's
-/// worker.
+/// Thread: any for constants and atomics. `session`, `retryTime`, `signalCount`, `isLate` and `heapIndex` belong to
+/// the client's worker.
 public final class Wait: Timed, @unchecked Sendable {
     struct Item {
         let key: AwaitedKey
@@ -62,6 +62,8 @@ public final class Wait: Timed, @unchecked Sendable {
 
     /// When the command must run again even if no key has changed; nil for never.
     var retryTime: Int64?
+    /// How many clients of a line its retry signals.
+    var signalCount = 1
     /// Whether the command was served before its timeout was handled. The deadline then no longer applies.
     var isLate = false
     /// The position in its worker's heap of deadlines.
