@@ -51,6 +51,7 @@ let planTable = [
     acl|delrole acl|digest acl|getrole acl|roles acl|setrole
     acl|list acl|load acl|log acl|save acl|setuser acl|users acl|whoami asking auth client|caching client|capa
     client|getname client|getredir client|help client|id client|import-source client|info client|kill client|list
+    client|maint_notifications
     client|no-evict client|no-touch client|pause client|reply client|setinfo client|setname client|tracking
     client|trackinginfo client|unblock client|unpause clusterscan cluster|addslots cluster|addslotsrange
     cluster|autopilot cluster|bumpepoch cluster|cancelslotmigrations cluster|clock cluster|count-failure-reports
