@@ -84,6 +84,8 @@ def test_new_nodes_replace_a_whole_cluster_and_continue_its_archive(start, tmp_p
     cluster = Recommended(start, tmp_path, 0)
     assert cluster.gateway("ACL", "SETUSER", "shop") == "OK"
     store(cluster, "old")
+    # The archive learns of a user at the next tick, which can come after the moment for which `store` has waited.
+    wait_for(lambda: any(b"user shop" in file.read_bytes() for file in cluster.archive.extract().glob("*.acl")))
     kill(*cluster.nodes)
     cluster.start_all()
     assert cluster.gateway("SET", "early", 1) == "OK"

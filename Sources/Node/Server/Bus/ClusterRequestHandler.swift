@@ -51,7 +51,10 @@ final class ClusterRequestHandler {
             }
             thread.settle()
             if request.holdsWrites { node.core.conditions.change { $0.decisionCount -= 1 } }
-            if request.ticket != nil, thread.nodesKeeper.isBehind, thread.nodesKeeper.saveCount > saveCount {
+            // A refused request has changed nothing. The save then belongs to an earlier event.
+            if request.ticket != nil, thread.nodesKeeper.isBehind, thread.nodesKeeper.saveCount > saveCount,
+                !reply.unsent.isError
+            {
                 lateReplies.append((request, reply.unsent.array, hasBusyWorker))
             } else {
                 // After the end, the effects were not carried out.

@@ -173,6 +173,8 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         tendFiles()
         let gap = exchange(&lastTick, with: monotonic).map { monotonic - $0 - disk.takeWaitedMilliseconds() } ?? 0
         state.handle(.vitalSigns(node.vitalSigns(pause: .milliseconds(gap) - ClusterState.tickInterval)), at: now)
+        // This comes second, so that a report of a failed save also says that the node cannot save.
+        state.handle(.canSave(nodesKeeper.canSave), at: now)
         tendDeparture()
         if configuration.autopilot.isOn { state.noteUsage(usageMeter.usage(of: node, at: monotonic)) }
         state.handle(.tick, at: now)
@@ -188,7 +190,6 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         for effect in nodesKeeper.takeDueEffects(since: now - max(state.configuration.nodeTimeout * 2, .seconds(2))) {
             carryOut(effect)
         }
-        state.handle(.canSave(nodesKeeper.canSave), at: now)
         requests.sendLateReplies()
         if file.hasReplacedFiles { disk.submit(.closing) { [file] in file.closeReplacedFiles() } }
         if tickCount % 20 == 0, source != nil { disk.submit(.contact) { [node] in node.noteContactOnDisk() } }
