@@ -63,7 +63,9 @@ class Rounds:
         self._last_writer = PipelineWriter(site, "last", self._pipelines, ledger)
         self._clients: list[Client] = [self._ballast, self._random_commands]
         self._clients += [self._pipeline_writer, PipelineReader(site, self._pipelines)]
-        self._clients += [TokenWriter(site, name, ledger) for name in ("first", "second")]
+        # Without the quorum, only a writer on the gateway of the primary that is cut off loses a write. Two seldom are.
+        further = [f"writer{number}" for number in range(14 if site.draw.control is Control.QUORUM else 0)]
+        self._clients += [TokenWriter(site, name, ledger) for name in ("first", "second", *further)]
         self._clients += [self._cache] if self._cache else []
         self._clients += [documents.DocumentWriter(site)] if Feature.SEARCH in site.draw else []
         self._histories = Histories(site)
