@@ -80,7 +80,7 @@ class Roamer:
     """Waits for each reply, and moves to the next gateway after MOVING."""
 
     def __init__(self, cluster: Recommended) -> None:
-        self._nodes, self._password = cluster.nodes, (cluster.folder / "app-password").read_text().strip()
+        self._nodes, self._password = cluster.nodes, cluster.password("app")
         self._wire: Wire | None = None
         self.unanswered_count = 0
 

@@ -49,10 +49,12 @@ class Recommended:
         self.nodes.append(node.start())
         return node
 
+    def password(self, user: str) -> str:
+        return (self.folder / f"{user}-password").read_text().strip()
+
     def call(self, node: Any, *words: object, port: int = 0, user: str = "admin") -> Any:
         with Wire((node.host, port or node.port), 40) as wire:
-            password = (self.folder / f"{user}-password").read_text().strip()
-            return wire.pipeline([("AUTH", user, password), words])[1]
+            return wire.pipeline([("AUTH", user, self.password(user)), words])[1]
 
     def gateway(self, *words: object, user: str = "admin") -> Any:
         return self.call(self.living[0], *words, port=self.living[0].gateway_port, user=user)

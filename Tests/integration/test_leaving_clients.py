@@ -145,7 +145,7 @@ def test_redis_py_gets_each_reply_in_a_rolling_restart(start, tmp_path):
             self.port = next(each.gateway_port for each in order if not refuses((each.host, each.gateway_port)))
             return super()._connect()
 
-    password = (cluster.folder / "app-password").read_text().strip()
+    password = cluster.password("app")
     options = {"host": "127.0.0.1", "username": "app", "password": password, "protocol": 3}
     client = redis.Redis(connection_pool=redis.ConnectionPool(Balanced, retry=None, **options))
 
@@ -164,7 +164,7 @@ def test_a_drained_node_lets_its_clients_leave_first(start, tmp_path):
     cluster = Recommended(start, tmp_path, 1, "--gateway-drain-timeout", 60)
     cluster.add()
     leaving = cluster.shard("b")[1]
-    password = (cluster.folder / "app-password").read_text().strip()
+    password = cluster.password("app")
 
     with notified((leaving.host, leaving.gateway_port), "AUTH", "app", password) as wire:
         assert cluster.call(leaving, "CLUSTER", "DRAIN") == "OK"
@@ -180,7 +180,7 @@ def test_a_drained_node_lets_its_clients_leave_first(start, tmp_path):
 def test_a_write_waits_if_the_replicas_leave_a_primary_in_a_planned_failover(start, tmp_path):
     cluster = Recommended(start, tmp_path, 2, "--enable-debug-command", "yes", "--cluster-node-timeout", 15_000)
     primary, successor, other = cluster.shard("b")
-    password = (cluster.folder / "app-password").read_text().strip()
+    password = cluster.password("app")
     # The successor gets no votes, so the pause lasts.
     cluster.call(successor, "DEBUG", "DROP-CLUSTER-PACKET-FILTER", 6)
     cluster.call(successor, "CLUSTER", "FAILOVER")

@@ -229,7 +229,7 @@ def test_a_write_that_waits_for_a_hung_disk_gets_an_answer(ward):
     primary, entry = cluster.shard("b")[0], cluster.shard("a")[1]
 
     with Wire((entry.host, entry.gateway_port), 40) as wire:
-        wire.call("AUTH", "app", (cluster.folder / "app-password").read_text().strip())
+        wire.call("AUTH", "app", cluster.password("app"))
         with sick_disk(primary, "hang", "sync"):
             assert wire.call("INCR", "b").startswith("ERR The outcome of the write is unknown")
             wait_for(lambda: "sick-disk" in cluster.findings(primary), 30, 0.2)
