@@ -1,6 +1,7 @@
 """A node with a full or hung disk, or with a process that stalls, is named, and gives its role to a fit replica."""
 
 import contextlib
+import itertools
 import os
 import subprocess
 
@@ -81,6 +82,26 @@ def test_a_primary_with_a_sick_disk_is_named_and_replaced(ward, kind, call, path
         assert "resigns, because" in cluster.events(cluster.shard("a")[0])
 
     wait_for(lambda: "sick-disk" not in cluster.findings(primary), 30, 0.2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["hang", "full"])
+def test_a_primary_with_a_sick_tier_is_named_and_replaced(ward, kind):
+    cluster = ward("--maxmemory", "16mb", "--tier-dir", "tier")
+    primary, *replicas = cluster.shard("b")
+    numbers = itertools.count()
+
+    def is_named():
+        """The tier shows its fault only when values go there. These writes may hang or fail."""
+        with contextlib.suppress(OSError), Wire((primary.host, primary.port), 0.5) as wire:
+            writes = [("SET", f"{{b}}{next(numbers)}", os.urandom(10_000)) for _ in range(100)]
+            wire.pipeline([("AUTH", "app", cluster.password("app")), *writes])
+        return "is sick" in cluster.events(replicas[0])
+
+    with sick_disk(primary, kind, "write", ".tier"):
+        wait_for(is_named, 40, 0.1)
+        wait_for(lambda: any(map(cluster.is_primary, replicas)), 30, 0.2)
+        assert "resigns, because" in cluster.events(replicas[0])
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")
