@@ -39,6 +39,11 @@ class Recommended:
         }
         wait_for(lambda: all(wanted.items() <= self.info(node).items() for node in self.nodes), 90, 0.2)
 
+    def wait_for_roll(self) -> None:
+        """A disk that fails while its node writes the roll of voters stops that node, which is another case."""
+        count = "9" if len(self.nodes) == 9 else "3"
+        wait_for(lambda: all(self.info(node)["cluster_voters_count"] == count for node in self.nodes), 30, 0.2)
+
     def add(self, port: int | None = None, *options: object) -> Any:
         gateway = free_port()
         quick = ["--cluster-node-timeout", 3000, "--repl-diskless-sync-delay", 0, "--archive-interval", "300ms"]

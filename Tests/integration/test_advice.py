@@ -91,6 +91,7 @@ def test_a_repaired_disk_is_used_again(shop, kind, rule):
 @pytest.mark.parametrize("kind", ["sick-disk", "stalling-process"])
 def test_a_sick_primary_gives_its_role_away_at_a_command(start, tmp_path, kind):
     shop = Shop(with_sick_disks(start, tmp_path), tmp_path, 2, "--cluster-autopilot-replace-sick", "no")
+    shop.wait_for_roll()
     primary, *replicas = shop.shard("b")
 
     with sick_disk(primary, "hang") if kind == "sick-disk" else stalling(primary, 0.4):

@@ -26,11 +26,6 @@ class Ward(Recommended):
     def events(self, node):
         return str(self.call(node, "CLUSTER", "EVENTS"))
 
-    def wait_for_roll(self):
-        """A disk that fails while its node writes the roll of voters stops that node, which is another case."""
-        count = "9" if len(self.nodes) == 9 else "3"
-        wait_for(lambda: all(self.info(node)["cluster_voters_count"] == count for node in self.nodes), 30, 0.2)
-
     @contextlib.contextmanager
     def counting(self, entry):
         """Increments the key `b` through a gateway, and checks at the end that no acknowledged write is lost."""
