@@ -8,7 +8,7 @@ import tool
 from gateways import SharedCluster, is_error, multi
 from replicas import wait_for_replica
 from test_member_expiry import DEBUG, LATE, expiries, say
-from test_tool_proofs import follow, pause
+from test_tool_proofs import follow
 
 pytestmark = pytest.mark.apus_only
 FLAG = [b"NO-EVICT"]
@@ -174,7 +174,7 @@ def test_an_import_follows_the_flags_and_needs_the_right_before_it_flushes(start
     say(target, "ACL SETUSER default +@all")
 
     process = follow(source, target, "--until-idle")
-    pause(process)
+    tool.pause(process)
     say(source, "RENAME c a")
     say(target, "BLESS CLEAR b NO-EVICT")
     process.send_signal(signal.SIGCONT)

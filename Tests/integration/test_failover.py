@@ -227,7 +227,7 @@ class TestTheLease:
         with alone.wire() as wire:
             assert wire.call("SET", "b", "v") == "OK"  # slot 3300
             for other in others:
-                other.process.send_signal(signal.SIGSTOP)
+                other.pause()
             began = time.monotonic()
             try:
                 sent = began

@@ -255,7 +255,7 @@ class TestEnd:
 
     def test_a_stopped_process_ends_when_it_continues(self, start):
         node = start("apus")
-        node.process.send_signal(signal.SIGSTOP)
+        node.pause()
         node.process.send_signal(signal.SIGTERM)
         node.process.send_signal(signal.SIGCONT)
 

@@ -79,7 +79,8 @@ def test_it_follows_keys_to_a_shard_that_it_has_scanned(cluster):
     wire = fill(cluster.connect(cluster.primaries[2]))
 
     with held_deletion(cluster) as (held, process):
-        process.send_signal(signal.SIGSTOP)
+        tool.pause(process)
+        # The held commands run now. They delete the keys of one SCAN, and the shard has more.
         held.call("CLIENT", "UNPAUSE")
         cluster.change("atomic move")
         assert cluster.primaries[1].call("KEYS", "old:*")

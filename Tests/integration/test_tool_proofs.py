@@ -1,14 +1,13 @@
 """`apus cluster restore` and `import` check before they delete, and compare before they say that they are done."""
 
 import datetime
-import os
 import signal
 
 import pytest
 
 import tool
 from fleets import SECRET, Fleet
-from tool import form, run
+from tool import form, pause, run
 from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -21,12 +20,6 @@ def follow(source, node, *options):
     process = tool.launch("import", source, "--node", node, "--yes", *options)
     assert any("changes are followed" in line for line in process.stdout)
     return process
-
-
-def pause(process):
-    """Stops all threads of the process."""
-    process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
 
 
 @pytest.fixture(scope="module")

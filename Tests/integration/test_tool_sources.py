@@ -9,7 +9,7 @@ import tool
 from fleets import SECRET
 from module_files import fields, index, module_data, module_value, rdb_file
 from nodes import ROOT
-from test_tool_proofs import LIBRARY, QUICK_SYNC, follow, pause
+from test_tool_proofs import LIBRARY, QUICK_SYNC, follow
 from tool import form, run
 from wire import wait_for
 
@@ -111,7 +111,7 @@ def test_an_import_repairs_indexes_and_rules(start, options):
     assert 'from "{a}raw" to "far"' in run("import", source, "--node", node, "--dry-run").stdout
     process = follow(source, node, "--until-idle", *options)
 
-    pause(process)
+    tool.pause(process)
     send(node, "TS.DELETERULE {a}raw {a}sums", "FT.SYNUPDATE notes 1 tern swift")
     send(source, "TS.MADD {a}raw 1 1 {a}raw 11 2", "FT.ALTER notes SCHEMA ADD b TAG")
     process.send_signal(signal.SIGCONT)

@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 from collections.abc import Callable, Iterable
 from typing import Any
@@ -42,6 +43,12 @@ def status(node: Any) -> Any:
 
 def launch(*words: object) -> subprocess.Popen[str]:
     return subprocess.Popen(command(words), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+def pause(process: subprocess.Popen[str]) -> None:
+    """Sends SIGSTOP, and waits until all threads have stopped. On a busy machine, they run on for a while."""
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
 
 
 def form(
