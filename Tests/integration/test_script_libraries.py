@@ -28,6 +28,13 @@ SHOW = """
         return '{' .. table.concat(parts, ', ') .. '}'
     end
     local function all(iterator) local found = {} for a, b in iterator do found[#found + 1] = {a, b} end return found end
+    -- C does not define the result for such a length (docs/internals/differences.md), so Valkey is no reference.
+    local function has_huge_length(format, ...)
+        for position in format:gmatch('()c0') do
+            local before = {pcall(struct.unpack, format:sub(1, position - 1), ...)}
+            if before[1] and (tonumber(before[#before - 1]) or 0) >= 2^64 then return true end
+        end
+    end
 """
 NUMBERS = ["0", "1", "-1", "-33", "127", "128", "-129", "255", "65536", "-2^31", "2^32", "2^53", "0.5", "0.1", "1e14", "-1e15"]
 
@@ -78,8 +85,9 @@ def message_pack_decoding(source):
 def structures(source):
     fields = [*"bBhHlLTiIfdsx<>! #", "i3", "I2", "i40", "c2", "c0", "!2", "!3"]
     numbers = ", ".join(source.choices(NUMBERS, k=3))
-    call = source.choice([f"pack(ARGV[1], {numbers})", "unpack(ARGV[1], ARGV[2], ARGV[3])", "size(ARGV[1])"])
-    return f"struct.{call}", pieces(source, fields, 4), b"\1a" + pieces(source, "\0\1\2a\xff", 20), source.randint(0, 3)
+    unpacking = "has_huge_length(unpack(ARGV)) or {struct.unpack(ARGV[1], ARGV[2], ARGV[3])}"
+    call = source.choice([f"struct.pack(ARGV[1], {numbers})", unpacking, "struct.size(ARGV[1])"])
+    return call, pieces(source, fields, 4), b"\1a" + pieces(source, "\0\1\2a\xff", 20), source.randint(0, 3)
 
 
 @pytest.mark.parametrize("make", [patterns, json_decoding, encoding, message_pack_decoding, structures])
@@ -123,6 +131,12 @@ def test_equal_tables_have_equal_encodings(server):
     table = "{b = 1, a = {y = 1, x = 2}, c = 3}"
     assert server.call("EVAL", f"return cjson.encode({table})", 0) == b'{"a":{"x":2,"y":1},"b":1,"c":3}'
     assert server.call("EVAL", "return cmsgpack.pack({b = 1, a = 2})", 0) == b"\x82\xa1a\x02\xa1b\x01"
+
+
+@pytest.mark.apus_only
+@pytest.mark.parametrize("length", ["2^63", "2^64", "1e300", "1/0"])
+def test_struct_refuses_a_string_with_a_huge_length(server, length):
+    assert "data string too short" in server.call("EVAL", f"return {{struct.unpack('dc0', struct.pack('d', {length}))}}", 0)
 
 
 def test_settings_of_cjson(both):
