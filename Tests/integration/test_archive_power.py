@@ -42,6 +42,9 @@ class Machine:
     def hold_log(self):
         """Keeps the further log in the open file of the spool."""
         self.call("CONFIG", "SET", "archive-interval", "60s")
+        # The archive adopts the setting at the next tick, and may upload until then. A growing age shows the effect.
+        before = int(status(self.node)["archive_age_ms"])
+        wait_for(lambda: int(status(self.node)["archive_age_ms"]) > before + 500, what="the uploads have stopped")
 
 
 @pytest.fixture
