@@ -13,14 +13,16 @@ FAILURE = "Errors trying to shut down"
 
 def test_a_signal_outlasts_the_first_append_only_file(start, workers):
     node = start("apus", workers=workers)
-    assert node.call("MSET", "a", 1, "b", 2) == "OK"
+    assert node.call("MSET", *(word for number in range(100) for word in (number, number))) == "OK"
     assert node.call("CONFIG", "SET", "rdb-key-save-delay", 500_000, "appendonly", "yes") == "OK"
 
     node.process.send_signal(signal.SIGTERM)
+    node.wait_for_log(FAILURE)
+    assert node.call("CONFIG", "SET", "rdb-key-save-delay", 0) == "OK"
 
-    assert node.wait() == 0 and FAILURE in node.log()
+    assert node.wait() == 0
     node.options += ["--appendonly", "yes"]
-    assert node.start().call("MGET", "a", "b") == [b"1", b"2"]
+    assert node.start().call("MGET", *range(100)) == [b"%d" % number for number in range(100)]
 
 
 @pytest.fixture
