@@ -34,7 +34,7 @@ def folder_of(draw: Draw) -> Iterator[Path]:
     """The nodes store and send their paths, so all runs of a draw use the same folder, one after the other."""
     name = f"apus-lockstep-{draw.seed}-{hashlib.sha256(draw.arguments.encode()).hexdigest()[:8]}"
     has_room = MEMORY.is_dir() and shutil.disk_usage(MEMORY).total >= LEAST_FREE_BYTES
-    folder = (MEMORY if has_room else Path(tempfile.gettempdir())) / name
+    folder = (MEMORY if has_room else Path(tempfile.gettempdir())).resolve() / name
     while True:
         folder.mkdir(exist_ok=True)
         with contextlib.ExitStack() as cleanup, contextlib.suppress(FileNotFoundError):

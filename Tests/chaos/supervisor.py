@@ -58,10 +58,15 @@ def libraries() -> Path:
 
 
 def supervise(words: Sequence[str], seed: int, folder: Path) -> None:
-    """Returns when the program has ended, or raises Broken. Its output goes to `driver.log` in the folder."""
+    """Returns when the program has ended, or raises Broken. Its output goes to `driver.log` in the folder.
+
+    The path of the folder must be absolute, and free of symbolic links.
+    """
     (folder / "libraries").symlink_to(libraries())
     environment = {
         "LD_PRELOAD": str(folder / "libraries/lockstep.so"),
+        # A build for coverage writes its profile elsewhere.
+        "LOCKSTEP_FOLDER": "" if "LLVM_PROFILE_FILE" in os.environ else str(folder),
         "LOCKSTEP_SEED": str(seed),
         "LOCKSTEP_WORLD": str(WORLD_DESCRIPTOR),
         "PYTHONHASHSEED": "0",
@@ -72,7 +77,7 @@ def supervise(words: Sequence[str], seed: int, folder: Path) -> None:
         name: value for name, value in os.environ.items() if name in ("LLVM_PROFILE_FILE", "APUS_TEST_OPTIONS")
     }
     # Without random addresses, each run has the same layout of memory.
-    command = ["setarch", "--addr-no-randomize", "env", "--ignore-environment"]
+    command = ["setarch", "--addr-no-randomize", "env", "--ignore-environment", f"--chdir={folder}"]
     command += [*(f"{name}={value}" for name, value in environment.items()), sys.executable, *words]
     log = folder / "driver.log"
     with open(os.memfd_create("lockstep"), "rb") as world, _free_core() as core:

@@ -3,17 +3,21 @@
 import platform
 import subprocess
 import sys
+import tempfile
 import textwrap
 
 import pytest
 
 import supervisor
 from supervisor import Broken, supervise
+from swarm.main import Campaign
+from swarm.options import parse_arguments
+from swarm.run import Result
 
 pytestmark = pytest.mark.skipif(platform.machine() != "x86_64", reason="lockstep needs x86-64")
 
 PRELUDE = """
-import errno, math, os, random, select, socket, struct, sys, threading, time
+import errno, math, os, random, select, shutil, socket, struct, sys, threading, time
 from pathlib import Path
 from worlds.virtual import DiskCall, VirtualWorld
 from worlds.world import Links
@@ -31,7 +35,16 @@ def outcome(call, *arguments):
     except OSError as error:
         return errno.errorcode.get(error.errno, "timeout")
 """
-WORLD = "folder = Path(sys.argv[1]); world = VirtualWorld(folder, ['/bin/sh', '-c'])\n"
+WORLD = """
+folder = Path(sys.argv[1])
+world = VirtualWorld(folder, [])
+
+def tool(program, *words):
+    world.server, output = [shutil.which(program)], folder / "output"
+    output.write_text("")
+    code = world.start_tool(program, words, output, output).wait(10)
+    print(code, output.read_text().partition("\\n")[0])
+"""
 
 
 @pytest.fixture
@@ -126,6 +139,61 @@ def test_a_partition_holds_bytes_back_in_one_direction_and_loses_none(run):
             print(round(world.seconds - start, 2))
     """)
     assert lines == ["timeout b'back'", "b'one two'", "2.0"]
+
+
+def test_a_tool_cannot_see_or_change_files_outside_the_folder_of_the_run(run, tmp_path):
+    (tmp_path / "left").write_text("by another run")
+    lines = run(f"""
+        other = {str(tmp_path)!r}
+        tool("cat", other + "/left")
+        tool("ls", other)
+        tool("touch", other + "/new")
+        tool("mkdir", other + "/new")
+        tool("unlink", other + "/left")
+    """)
+    assert all(line.endswith("No such file or directory") for line in lines[:2]), lines
+    refusal = "134 lockstep cannot go on: {} lies outside the folder of the run"
+    assert lines[2:] == [refusal.format(tmp_path / name) for name in ("new", "new", "left")]
+    assert [path.name for path in tmp_path.iterdir()] == ["left"]
+
+
+def test_a_tool_has_its_working_directory_and_its_temporary_files_in_the_folder_of_the_run(run):
+    folder, *lines = run("print(folder); tool('pwd'); tool('printenv', 'TMPDIR'); tool('mkdir', 'tmp/new')")
+    assert lines == [f"0 {folder}", f"0 {folder}/tmp", "0 "]
+
+
+PRINT_INODES = """
+#include <stdio.h>
+#include <sys/stat.h>
+int main(void) {
+    struct stat status[3];
+    if (stat("/dev/null", &status[0]) || lstat("tmp", &status[1]) || fstat(1, &status[2])) return 1;
+    for (int index = 0; index < 3; index++) printf("%lu ", status[index].st_ino);
+}
+"""
+
+
+def test_inode_numbers_differ_and_have_the_same_length(run, tmp_path):
+    subprocess.run(["gcc", "-x", "c", "-o", tmp_path / "inodes", "-"], input=PRINT_INODES, text=True, check=True)
+    code, *numbers = run(f"tool({str(tmp_path / 'inodes')!r})")[0].split()
+    assert code == "0" and [len(number) for number in set(numbers)] == [19, 19, 19]
+
+
+def test_a_repetition_that_differs_ends_the_output_with_the_lines(capsys, monkeypatch, tmp_path):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    endings = iter(["early", "late"])
+
+    def runner(draw, kept):
+        (kept / "merged.log").write_text(f"start\nsame\n{(ending := next(endings))}\n")
+        return Result(draw, [], fingerprint=ending)
+
+    assert Campaign("lockstep", parse_arguments(["--seed", "7", "--twice", "--no-shrink"]), runner).carry_out() == 1
+    assert capsys.readouterr().out.splitlines()[-5:-1] == [
+        "FAILED seed 7: the repetition has the fingerprint late, and its log differs in line 3",
+        "E   both:   same",
+        "E   first:  early",
+        "E   second: late",
+    ]
 
 
 def test_a_thread_that_blocks_outside_the_library_ends_the_run_with_its_stack(run, monkeypatch):

@@ -42,7 +42,7 @@ static int notes = -1;
 /// Whether a descriptor belongs to a watched file.
 static _Atomic char isWatched[descriptorLimit];
 
-/// The function of the C library that this file replaces.
+/// The function of the C library, and not that of this file or of lockstep, which changes the inode numbers.
 #define REAL(name) ({ static typeof(&name) function; function ? function : (function = dlsym(RTLD_NEXT, #name)); })
 
 __attribute__((constructor)) static void begin(void) {
@@ -89,15 +89,16 @@ static void noteFile(const char *what, unsigned long inode, long size) {
     note(line, snprintf(line, sizeof line, "%s %lu %ld\n", what, inode, size));
 }
 
+/// The inode numbers have a fixed width, because a run in lockstep repeats only if its allocations have the same sizes.
 static void noteFolder(int file, unsigned long inode) {
     char *text;
     size_t length;
     FILE *lines = open_memstream(&text, &length);
-    fprintf(lines, "folder %lu\n", inode);
+    fprintf(lines, "folder %020lu\n", inode);
     DIR *folder = fdopendir(REAL(openat)(file, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     for (struct dirent *entry; (entry = readdir(folder));) {
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0) continue;
-        fprintf(lines, "entry %lu %s\n", (unsigned long)entry->d_ino, entry->d_name);
+        fprintf(lines, "entry %020lu %s\n", (unsigned long)entry->d_ino, entry->d_name);
     }
     closedir(folder);
     fclose(lines);
@@ -109,7 +110,7 @@ static void noteFolder(int file, unsigned long inode) {
 static void hold(const char *path) {
     struct stat status;
     char link_[PATH_MAX];
-    if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode)) return;
+    if (REAL(lstat)(path, &status) != 0 || !S_ISREG(status.st_mode)) return;
     snprintf(link_, sizeof link_, "%s/held/%lu", state, (unsigned long)status.st_ino);
     REAL(link)(path, link_);
 }
@@ -120,7 +121,7 @@ static const int syncDuration = 300;
 int fsync(int file) {
     struct stat status;
     if (!watchesFile(file)) return REAL(fsync)(file);
-    fstat(file, &status);
+    REAL(fstat)(file, &status);
     if (fails()) {
         // The kernel may drop what it could not write, and report success next time.
         if (S_ISREG(status.st_mode)) noteFile("lost", status.st_ino, 0);
@@ -145,7 +146,7 @@ int open(const char *path, int flags, ...) {
     if (file < 0 || file >= descriptorLimit) return file;
     isWatched[file] = 1;
     struct stat status;
-    if (flags & O_TRUNC && fstat(file, &status) == 0) noteFile("file", status.st_ino, 0);
+    if (flags & O_TRUNC && REAL(fstat)(file, &status) == 0) noteFile("file", status.st_ino, 0);
     return file;
 }
 

@@ -1,6 +1,7 @@
 // Makes the disks of the servers and tools slow, hung or full, and gives their files virtual times.
 //
-// The files themselves are real. ../crash/disk.c, which is loaded behind this library, notes what was synced.
+// The files themselves are real, and lie in the folder of the run. ../crash/disk.c, which is loaded behind this library,
+// notes what was synced.
 
 #include "world.h"
 
@@ -12,7 +13,7 @@
 #include <sys/statvfs.h>
 #include <sys/time.h>
 
-enum { path_capacity = 400, block_byte_count = 4096 };
+enum { block_byte_count = 4096 };
 
 typedef struct {
     /// The absolute path at which it was opened; empty for other descriptors.
@@ -34,6 +35,30 @@ static const char *absolute(const char *path, char room[path_capacity]) {
     size_t length = strlen(room);
     snprintf(room + length, path_capacity - length, "/%s", path);
     return room;
+}
+
+// MARK: The folder of the run
+
+static bool lies_in(const char *folder, const char *path) {
+    size_t length = strlen(folder);
+    return strncmp(path, folder, length) == 0 && (path[length] == '/' || !path[length]);
+}
+
+/// Other programs and earlier runs leave files and locks outside the folder of the run, so these paths count as absent.
+static bool is_hidden(const char *given_path) {
+    if (!is_modelled()) return false;
+    char room[path_capacity];
+    const char *path = absolute(given_path, room);
+    if (lies_in("/proc", path) || lies_in("/sys", path)) return true;
+    return *given_path && !lies_in(world->folder, path) && strcmp(path, "/dev/null") != 0;
+}
+
+/// Ends the process before it changes a hidden path. An error number could pass for a fault of the disk.
+static void require_own(const char *path) {
+    if (!is_hidden(path)) return;
+    char reason[path_capacity + 60];
+    snprintf(reason, sizeof reason, "%s lies outside the folder of the run", path);
+    give_up(reason);
 }
 
 // MARK: Faults
@@ -97,7 +122,8 @@ EXPORT int open(const char *path, int flags, ...) {
     va_end(arguments);
 
     if (!is_modelled()) return REAL(open)(path, flags, mode);
-    if (strncmp(path, "/proc/", 6) == 0 || strncmp(path, "/sys/", 5) == 0) return fail(ENOENT);
+    if (flags & O_CREAT) require_own(path);
+    if (is_hidden(path)) return fail(ENOENT);
     use_disk(disk_open, "open", path);
     int descriptor = REAL(open)(path, flags, mode);
     if (descriptor < 0 || descriptor >= most_descriptors) return descriptor;
@@ -162,17 +188,29 @@ void forget_path(int descriptor) {
 
 // MARK: Names
 
+EXPORT DIR *opendir(const char *path) { return is_hidden(path) ? (errno = ENOENT, NULL) : REAL(opendir)(path); }
+
+EXPORT int mkdir(const char *path, mode_t mode) {
+    require_own(path);
+    return REAL(mkdir)(path, mode);
+}
+
 EXPORT int rename(const char *path, const char *new_path) {
+    require_own(path);
+    require_own(new_path);
     use_disk(disk_rename, "rename", new_path);
     return REAL(rename)(path, new_path);
 }
 
 EXPORT int link(const char *path, const char *new_path) {
+    require_own(path);
+    require_own(new_path);
     use_disk(disk_rename, "link", new_path);
     return REAL(link)(path, new_path);
 }
 
 EXPORT int unlink(const char *path) {
+    require_own(path);
     use_disk(disk_rename, "unlink", path);
     return REAL(unlink)(path);
 }
@@ -190,13 +228,24 @@ EXPORT ssize_t readlink(const char *path, char *room, size_t capacity) {
 
 // MARK: Facts
 
-EXPORT int stat(const char *path, struct stat *status) {
-    if (REAL(stat)(path, status) != 0) return -1;
+/// Replaces the real times and the inode number in the result of `stat`.
+static int hide_machine(int result, struct stat *status) {
+    if (result != 0 || !is_modelled()) return result;
     // The kernel has set this time, after a write that is not synced or closed yet.
     if (nanoseconds_of(&status->st_mtim) > EPOCH + 400 * 86400 * SECOND) status->st_mtim = timespec_of(wall_time());
-    status->st_ctim = timespec_of(EPOCH);
+    status->st_atim = status->st_ctim = timespec_of(EPOCH);
+    // A node writes this number as text, so it must always have the same number of digits. The length of a text moves
+    // later blocks of the heap, and the order of a Swift dictionary depends on its address.
+    const ino_t least_inode = 1000000000000000000;
+    status->st_ino = least_inode + status->st_ino % least_inode;
     return 0;
 }
+
+EXPORT int stat(const char *path, struct stat *status) { return hide_machine(REAL(stat)(path, status), status); }
+
+EXPORT int lstat(const char *path, struct stat *status) { return hide_machine(REAL(lstat)(path, status), status); }
+
+EXPORT int fstat(int descriptor, struct stat *status) { return hide_machine(REAL(fstat)(descriptor, status), status); }
 
 EXPORT int statvfs(const char *path, struct statvfs *status) {
     if (REAL(statvfs)(path, status) != 0) return -1;

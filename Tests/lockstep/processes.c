@@ -1,7 +1,7 @@
 // Lets processes join and leave the world.
 //
-// Environment: LOCKSTEP_WORLD is the descriptor of the shared memory. The driver has LOCKSTEP_SEED, and each other process
-// has LOCKSTEP_TASK, the result of `lockstep_add_process`.
+// Environment: LOCKSTEP_WORLD is the descriptor of the shared memory. The driver has LOCKSTEP_SEED and LOCKSTEP_FOLDER.
+// Each other process has LOCKSTEP_TASK, the result of `lockstep_add_process`.
 
 #include "world.h"
 
@@ -51,6 +51,7 @@ static void create_world(uint64_t seed) {
     world->now = BOOT_TIME;
     world->random = seed;
     world->supervisor = getppid();
+    snprintf(world->folder, sizeof world->folder, "%s", getenv("LOCKSTEP_FOLDER") ?: "");
     world->file_count = 1;
     world->latency = (20 << draw(5)) * MICROSECOND;
     world->tasks[add_process("driver")].has_turn = 1;

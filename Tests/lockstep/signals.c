@@ -19,6 +19,8 @@ static void print_stack(int number) {
 static void handle_fatal_signal(int number, siginfo_t *cause, void *context) {
     bool is_protection_fault = number == SIGSEGV && cause->si_code == SI_KERNEL;
     if (is_protection_fault && emulate_tick_counter(((ucontext_t *)context)->uc_mcontext.gregs)) return;
+    // The report of a crash names the sender of the signal.
+    if (cause->si_code == SI_TKILL) cause->si_pid = getpid();
     if (program_actions[number].sa_flags & SA_SIGINFO) {
         program_actions[number].sa_sigaction(number, cause, context);
     } else {

@@ -32,7 +32,7 @@ typedef int64_t Time;
 /// The Unix time at which the monotonic clock is 0. It is far in the past, so the time of a file shows who has set it.
 #define EPOCH (1700000000 * SECOND)
 
-enum { driver = 0, most_tasks = 1024, most_processes = 16384, most_files = 8192, most_descriptors = 4096 };
+enum { driver = 0, most_tasks = 1024, most_processes = 16384, most_files = 8192, most_descriptors = 4096, path_capacity = 400 };
 
 // MARK: Threads and processes
 
@@ -152,6 +152,8 @@ typedef struct {
     pid_t running_process, running_thread;
 
     pid_t supervisor;
+    /// The servers and tools have files only in this folder. Empty if they may use all folders.
+    char folder[path_capacity];
     Time now;
     uint64_t random, fingerprint;
     /// A thread that has passed its turn for good, and may not have ended yet.

@@ -42,6 +42,8 @@ class Campaign:
         self._meetings = Meetings()
         self._kinds = Counter[str]()
         self._results: list[Result] = []
+        #: The lines that say where repetitions differ. The summary of `./test` copies them.
+        self._differences: list[str] = []
 
     def carry_out(self) -> int:
         """Returns the exit code."""
@@ -54,6 +56,8 @@ class Campaign:
         if self._arguments.meetings:
             print(self._meetings.table())
         print(self._averages(time.monotonic() - start))
+        for line in self._differences:
+            print(line)
         counts = "{passed} runs passed, {known} ended with a known fault, {FAILED} failed".format_map(self._kinds)
         print(f"{self._name} {'failed' if self._kinds['FAILED'] else 'passed'}: {counts}; {self._meetings}")
         return 1 if self._kinds["FAILED"] else 0
@@ -95,9 +99,10 @@ class Campaign:
         (copy := folder / "repetition").mkdir()
         if (second := self._runner(first.draw, copy)).fingerprint == first.fingerprint:
             return first
-        logs = ((each / "merged.log").read_text(errors="replace").splitlines() for each in (folder, copy))
-        lines = next((pair for pair in itertools.zip_longest(*logs) if pair[0] != pair[1]), "none")
-        symptom = f"the repetition has the fingerprint {second.fingerprint}. The first different lines are {lines}"
+        place, *lines = _first_difference(folder / "merged.log", copy / "merged.log")
+        symptom = f"the repetition has the fingerprint {second.fingerprint}, and {place}"
+        with self._lock:
+            self._differences += [f"FAILED seed {first.draw.seed}: {symptom}", *(f"E   {line}" for line in lines)]
         return replace(first, findings=[*first.findings, Finding(Check.REPETITION, symptom)])
 
     def _shrink(self, failure: Result) -> Draw:
@@ -130,6 +135,17 @@ class Campaign:
                 return 0
         print(f"{self._name} failed, as it has not found {trial.missing(findings)}")
         return 1
+
+
+def _first_difference(first: Path, second: Path) -> list[str]:
+    """Returns a claim about two logs, and then their last common line and their first different lines."""
+    logs = (each.read_text(errors="replace").splitlines() for each in (first, second))
+    common = "(the start)"
+    for number, (one, other) in enumerate(itertools.zip_longest(*logs, fillvalue="(the end)"), 1):
+        if one != other:
+            return [f"its log differs in line {number}", f"both:   {common}", f"first:  {one}", f"second: {other}"]
+        common = one
+    return ["its log is the same"]
 
 
 def _report(result: Result, kind: str, seconds: float) -> list[str]:

@@ -115,6 +115,8 @@ class VirtualWorld(World):
             function = getattr(self._library, f"lockstep_{name}")
             function.restype, function.argtypes = result, parameters
         self._merged_log = os.open(folder / "merged.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+        self._temporary_folder = folder / "tmp"
+        self._temporary_folder.mkdir()
         self._servers: dict[str, VirtualProcess] = {}
         self._disks: dict[Path, Disk] = {}
         self._clock_offsets = {"init": float(INIT_CLOCK_SECONDS)}
@@ -154,6 +156,7 @@ class VirtualWorld(World):
     ) -> VirtualProcess:
         task = self._library.lockstep_add_process(name.encode(), output == errors)
         environment = {
+            "TMPDIR": str(self._temporary_folder),
             "TZ": "UTC",
             "LOCKSTEP_TASK": f"{task:04}",
             "SWIFT_BACKTRACE": "enable=no",
