@@ -83,7 +83,12 @@ def _cause(scene: Scene, fault: Fault, name: str) -> None:
 
 
 def _bearable_blows(scene: Scene, victim: Server) -> list[blows.Blow]:
-    """A node that restarts loses its last changes. That needs a third copy, unless each change is synced."""
-    site = scene.site_of(victim)
-    may_restart = site.shape.replica_count > 1 or Feature.SYNC_ALWAYS in site.draw
+    """A node that restarts loses its last changes. That needs a third copy, unless each change is synced.
+
+    After a first failure, the third copy may lack the last writes, and only the file of the victim has them.
+    """
+    site, members = scene.site_of(victim), {node.name for node in scene.shard.members}
+    is_second_in_shard = victim.name in members and bool((members - {victim.name}) & scene.effects.failed_nodes)
+    has_third_copy = site.shape.replica_count > 1 and (Feature.APPEND_ONLY in site.draw or not is_second_in_shard)
+    may_restart = has_third_copy or Feature.SYNC_ALWAYS in site.draw
     return [blows.stop, blows.partition, *([blows.kill, blows.kill, blows.kill, blows.power_loss] * may_restart)]
