@@ -143,6 +143,22 @@ def test_the_standby_follows_a_single_server_through_many_restarts(start, archiv
     assert catch_up(standby)["copies"] == "1"
 
 
+def test_a_restart_that_takes_back_only_marks_causes_no_copy(start, archive):
+    source = start("apus", *archive.options, "--appendonly", "yes", "--appendfsync", "always")
+    assert source.call("INCR", "n") == 1
+    # A new user puts a mark into the log. The append-only file does not get it.
+    offset = source.client().info("replication")["master_repl_offset"]
+    assert source.call("ACL", "SETUSER", "ada") == "OK"
+    wait_for_value(True, lambda: source.client().info("replication")["master_repl_offset"] > offset)
+    standby = follow(start, archive)
+
+    source.kill()
+    assert source.start().call("INCR", "n") == 2
+
+    wait_for_value(b"2", lambda: standby.call("GET", "n"), 30)
+    assert catch_up(standby)["copies"] == "1"
+
+
 def test_the_standby_passes_a_failover_right_after_a_full_copy(start, archive):
     # The source is idle, and its ticks are rare, so only the copy itself can bring a mark in time.
     source, heir = form(start, 1, *archive.options, "--repl-diskless-sync-delay", 0, "--hz", 1, spares=1)

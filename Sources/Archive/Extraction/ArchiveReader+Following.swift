@@ -28,11 +28,9 @@ extension ArchiveReader {
     package mutating func copy(at time: Int64, to output: @escaping @Sendable (Bytes?) throws -> Void) throws -> Feed {
         let feed = try feed(after: time)
         guard let cut = try archive.resolve(cut(at: time)) else { throw failure("The log of the chosen time is gone.") }
-        var cursor = feed.cursor
         do {
-            cursor.noteCopy(
-                openIntents: try CutWriter(cut, catalog, archive, reporter, space: space).export(to: output)
-            )
+            let openIntents = try CutWriter(cut, catalog, archive, reporter, space: space).export(to: output)
+            try feed.noteCopy(of: cut, openIntents: openIntents)
         } catch let error as ArchiveError
             where error.badObject != nil && !faults.contains(where: { $0.badObject == error.badObject })
         {
@@ -40,7 +38,6 @@ extension ArchiveReader {
             try leaveOut([error])
             return try copy(at: time, to: output)
         }
-        feed.seek(to: cursor)
         return feed
     }
 

@@ -59,6 +59,52 @@ extension Archive {
         return (nil, start + Int64(bytes.count))
     }
 
+    /// Returns an offset from which the log has no change up to `point`. Only the last objects are searched, so the
+    /// last change may end earlier.
+    func endOfChanges(before point: LogPoint, on route: ReplayRoute, _ options: Feed.Options) throws -> Int64 {
+        let tail = try bytes(before: point, on: route)
+        let start = point.offset - Int64(tail.count)
+        guard let mark = tail.withBytes({ Mark.all(in: $0, at: start).first { _ in true } }) else {
+            return point.offset
+        }
+        let first = LogPoint(timeline: point.timeline, offset: mark.offset)
+        let decoder = LogDecoder(at: first, database: 0, options.table, assuming: options.assumedSettings)
+        var end = first.offset
+        let decoded: Void? = try? Array(tail.dropFirst(Int(first.offset - start))).withBytes { bytes in
+            try decoder.decode(bytes) { item in
+                switch item {
+                case .mark, .context: break
+                case .group, .placement, .forget, .unloggedChange: end = decoder.point.offset
+                }
+            }
+        }
+        // Bytes that cannot be decoded count as changes.
+        return decoded != nil && decoder.point == point ? end : point.offset
+    }
+
+    /// Returns up to 64 KiB before a point in the last timeline of a route, from at most 32 objects.
+    private func bytes(before point: LogPoint, on route: ReplayRoute) throws -> [UInt8] {
+        guard let leg = route.legs.last else { return [] }
+        // A route begins at its base, and marks may lie between the last change and that base.
+        var names: [ObjectName] = []
+        try list("log", from: max(0, route.base.time - 60_000)) { name in
+            if name.timeline == point.timeline { names.append(name) }
+            return name.time < route.base.time
+        }
+        names += leg.run.segments.map { leg.timeline.name(of: $0) }
+        let byteLimit = 64 << 10
+        var (tail, start) = ([UInt8](), point.offset)
+        for _ in 0..<32 where tail.count < byteLimit {
+            guard let name = names.last(where: { $0.range?.contains(start - 1) == true }), let range = name.range,
+                let content = try find("\(name)"), content.byteCount == range.count
+            else { break }
+            let piece = content.array.prefix(Int(start - range.lowerBound)).suffix(byteLimit - tail.count)
+            tail.insert(contentsOf: piece, at: 0)
+            start -= Int64(piece.count)
+        }
+        return tail
+    }
+
     /// Returns the database that a log of 1.2 has selected at a point. It selects one after each base.
     func database(at point: LogPoint, time: Int64, _ options: Feed.Options) throws -> Int {
         var (inventory, faults) = (try inventory() ?? Inventory(), [ArchiveError]())

@@ -7,6 +7,7 @@ internal import ApusCluster
 package import ApusCommands
 internal import ApusProtocol
 package import ApusStorage
+package import ApusTransactions
 
 /// Thread: one at a time.
 package final class Feed {
@@ -97,6 +98,22 @@ package final class Feed {
     package func seek(to cursor: FeedCursor) {
         assert(cursor.archiveID == archive.id)
         (self.cursor, mustRewind, isAtEnd) = (cursor, true, false)
+    }
+
+    /// Notes that the reader has a copy of the data at the cursor, in which some intents are open.
+    ///
+    /// - Parameter cut: the resolved cut of the copy.
+    package func noteCopy(of cut: Cut, openIntents: [TimelineID: Set<TransactionID>]) throws {
+        var next = cursor
+        next.noteCopy(openIntents: openIntents)
+        // A restart or a failover can take back the marks after the last change. The copy loses nothing by that.
+        for (index, position) in cursor.positions.enumerated() {
+            let route = cut.parts.map(\.route).first { $0.legs.last?.timeline.id == position.next.timeline }
+            var reach = position.next
+            if let route { reach.offset = try archive.endOfChanges(before: position.next, on: route, options) }
+            next.positions[index].reach = reach
+        }
+        seek(to: next)
     }
 
     // MARK: Steps

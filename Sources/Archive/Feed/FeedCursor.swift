@@ -4,7 +4,7 @@
 //
 //     archive id   time   placement   position …   CRC-64 of all that (the last 4 bytes)
 
-package import ApusArchive
+internal import ApusArchive
 package import ApusProtocol
 package import ApusTransactions
 
@@ -41,10 +41,9 @@ package struct FeedCursor: Equatable, Sendable, CustomStringConvertible {
 
     package var openIntents: Set<TransactionID> { Set(positions.flatMap(\.openIntents)) }
 
-    /// Notes that the reader has a copy of the data at this time, in which some intents are open.
-    package mutating func noteCopy(openIntents: [TimelineID: Set<TransactionID>]) {
+    /// Notes the intents that are open in a copy of the data at this time.
+    mutating func noteCopy(openIntents: [TimelineID: Set<TransactionID>]) {
         for index in positions.indices {
-            positions[index].reach = positions[index].next
             positions[index].openIntents = openIntents[positions[index].next.timeline] ?? []
         }
     }
