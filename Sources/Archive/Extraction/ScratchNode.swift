@@ -64,6 +64,7 @@ final class ScratchNode {
         let log = Log { [host] level, text in if level == .warning { host.lastWarning.withLock { $0 = text } } }
         do {
             node = try Node.make(configuration, log: log, host: host)
+            node.coldStorage.removeFile()  // The open file stays usable, and even a kill then frees its space.
             try node.startWorkers()
         } catch {
             throw ArchiveError(error.message)

@@ -78,8 +78,8 @@ final class Follower {
             throw ArchiveError("standby-of names the own archive-url. A standby needs an archive of its own, or none.")
         }
         var reader = try ArchiveReader(settings, listsAll: false, attemptCount: 2, LogReporter(log: data.node.log))
-        reader.space.folder =
-            configuration.cold.tierFolder.isEmpty ? configuration.directory : configuration.cold.tierFolder
+        let folder = configuration.cold.tierFolder
+        reader.space.folder = folder.hasPrefix("/") ? folder : "\(configuration.directory)/\(folder)"
         return reader
     }
 

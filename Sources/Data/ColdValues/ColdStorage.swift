@@ -85,7 +85,7 @@ package final class ColdStorage: ColdStore {
         guard hasWriter, tier.drive.startReaders(lifecycle) else { throw StartFailure(lackingThread: "tier") }
     }
 
-    /// Called at a shutdown. After a crash, the next node that starts in the folder removes the file.
+    /// Called at a shutdown, or at the start of a scratch node. After a crash, the next node that starts in the folder removes the file.
     package func removeFile() { file?.unlink() }
 
     package func fetchNext() -> Bool { tier?.drive.fetchNext() ?? false }
