@@ -30,6 +30,18 @@ import Testing
         #expect(shard.subject.state.failover.manualFailover == nil)
     }
 
+    @Test func `deletes the loaded keys of slots that its shard had lost before a restart`() throws {
+        var shard = try Shard(offset: 100)
+        let own = try #require(shard.subject.node(shard.primaries[0])?.slots.ranges.first?.first)
+        let lost = try #require(shard.subject.node(shard.primaries[1])?.slots.ranges.first?.first)
+        shard.subject.state.keysWereLoaded(of: SlotSet([own, lost]), at: shard.subject.now)
+
+        try shard.subject.state.failover(.takeOver, at: shard.subject.now)
+        shard.subject.settle()
+
+        #expect(shard.myself.isPrimary && shard.subject.effects.contains(.dropKeys(of: SlotSet([lost]))))
+    }
+
     @Test func `waits for the first offset of its own primary`() throws {
         var shard = try Shard(offset: 100)
         try shard.subject.state.failover(.agreed, at: shard.subject.now)

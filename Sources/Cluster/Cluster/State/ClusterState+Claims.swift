@@ -126,6 +126,13 @@ extension ClusterState {
         {
             core.replication.noteFiles(savedAt: savedAt.map { min($0, now) })
         }
+        // The primary may have failed before it could delete the keys of the slots that it has lost.
+        if let primary = core.myself.replicaOf {
+            let lost = loaded.filter {
+                (core.slots.owner(of: $0) ?? primary) != primary && core.slots.importing[$0] == nil
+            }
+            if !lost.isEmpty { core.replication.noteLoss(of: SlotSet(lost)) }
+        }
         guard core.myself.isPrimary, !loaded.isEmpty else { return }
         let loaded = loaded.subtracting(handOver.imports.slots)
         // Files that may be old prove no claim: a node that was not heard yet may have won the slots.
