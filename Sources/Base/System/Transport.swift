@@ -92,13 +92,13 @@ package struct Transport: Sendable {
         shutdown(file, Int32(SHUT_RDWR))
     }
 
-    /// Ends the connection. Do not call this on a `duplicate`, which shares the TLS state: close only its `file`.
     /// Ends the stream to the peer. The descriptor must still be closed.
     package func endSending() {
         tls?.end(on: file)
         shutdown(file, Int32(SHUT_WR))
     }
 
+    /// Ends the connection. Do not call this on a `duplicate`, which shares the TLS state: close only its `file`.
     package func close() {
         tls?.end(on: file)
         Glibc.close(file)

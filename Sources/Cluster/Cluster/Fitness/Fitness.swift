@@ -19,7 +19,7 @@ package struct Fitness: OptionSet, Sendable {
     package static let cannotSave = Fitness(rawValue: 1 << 5)
     /// The primary is about to resign.
     static let mayResign = Fitness(rawValue: 1 << 6)
-    /// This is the last message of a primary that resigns.
+    /// The primary resigns, and sends no message after this report.
     static let resigns = Fitness(rawValue: 1 << 7)
 
     package var hasSickDisk: Bool { !isDisjoint(with: [.refusesWrites, .diskErrors, .diskStalls]) }

@@ -4,7 +4,7 @@
 public struct VitalSigns: Sendable {
     /// The age of the oldest open wait for a disk.
     public var diskWait = Duration.zero
-    /// That of the append-only file, if replies wait for it (`appendfsync always`).
+    /// The age of the oldest wait for the append-only file, if replies wait for it (`appendfsync always`).
     public var replyWait = Duration.zero
     public var hasDiskError = false
     /// Whether a primary would refuse writes because of that error.

@@ -11,13 +11,13 @@ struct InterestExchange: Sendable {
     private static let reliance = Duration.milliseconds(1300)
     private static let questionInterval = Duration.milliseconds(400)
 
-    /// What this node knows about a member's subscribers.
+    /// This node's knowledge of a member's subscribers.
     private struct Knowledge {
         var askedAt: Instant?
         var answer: (filter: ChannelFilter, version: UInt64, askedAt: Instant)?
     }
 
-    /// What this node has told a member that publishes.
+    /// The interest that this node has announced to a member that publishes.
     private struct Promise {
         let questionTime: Int64
         let end: Instant

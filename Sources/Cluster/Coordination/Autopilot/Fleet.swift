@@ -42,7 +42,7 @@ struct Fleet {
         var awaitsCopy: Bool { primary.has(.awaitsCopy) }
         /// The replicas that stay, and have the data.
         var copies: [Member] { others.filter { $0.stays && $0.has(.isInStep) && $0.place.primary == primary.id } }
-        /// Those of them that may get the role.
+        /// The copies that may get the role.
         var successors: [Member] { copies.filter { !$0.isSick } }
     }
 

@@ -73,9 +73,12 @@ public struct SharedTable: Equatable, Sendable {
 
     // MARK: The file
 
-    public var file: [UInt8] {
-        var writer = WireWriter(after: Self.signature)
-        writer.write(entries)
+    public var file: [UInt8] { Self.file { $0.write(entries) } }
+
+    /// Puts the signature and the checksum around a list of entries.
+    static func file(writingEntries write: (inout WireWriter) -> Void) -> [UInt8] {
+        var writer = WireWriter(after: signature)
+        write(&writer)
         writer.fixed(writer.bytes.withBytes { CRC64.checksum(of: $0) }, .bigEndian)
         return writer.bytes
     }

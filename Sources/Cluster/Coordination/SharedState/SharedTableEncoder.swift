@@ -18,11 +18,10 @@ package struct SharedTableEncoder: Sendable {
         for entry in changed ?? table.entries { store(entry) }
         digest = table.digest
         assert(ends.count == table.count && ends.last ?? 0 == body.count)
-        var writer = WireWriter(after: SharedTable.signature)
-        writer.fixed(UInt64(ends.count), .bigEndian)
-        writer.raw(body)
-        writer.fixed(writer.bytes.withBytes { CRC64.checksum(of: $0) }, .bigEndian)
-        return writer.bytes
+        return SharedTable.file { writer in
+            writer.fixed(UInt64(ends.count), .bigEndian)
+            writer.raw(body)
+        }
     }
 
     private mutating func store(_ entry: SharedEntry) {

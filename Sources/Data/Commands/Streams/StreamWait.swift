@@ -3,7 +3,7 @@
 package import ApusKeyspace
 internal import ApusProtocol
 
-/// What a command waits for in one stream.
+/// The entries for which a command waits in one stream.
 package enum StreamWait: Sendable {
     case entries(after: StreamID)
     /// Entries that no consumer of this group has got. One of them is enough to take them.

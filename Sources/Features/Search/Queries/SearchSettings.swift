@@ -31,7 +31,7 @@ struct SearchSettings: Equatable {
 }
 
 extension SearchSettings {
-    /// Those that the configuration gives a worker.
+    /// The settings that the configuration gives a worker.
     init(of executor: Executor) {
         let directives = executor.settings.search
         self.init(

@@ -12,7 +12,7 @@ package final class EarlyCommits {
     private struct Lane {
         let node: NodeID
         var unasked: [Step.EarlyCommit] = []
-        /// Those of the step that has no answer yet.
+        /// The commits of the step that has no answer yet.
         var asked: [Step.EarlyCommit] = []
 
         var mayAsk: Bool { asked.isEmpty && !unasked.isEmpty }

@@ -37,17 +37,20 @@ struct BusFlow {
     }
 
     func holdsPublishers(at now: Int64) -> Bool {
-        lagging.values.contains { now - $0.sentAt < Self.patienceMilliseconds }
+        lagging.values.contains { Self.isAwaited(sentAt: $0.sentAt, at: now) }
     }
 
     /// The channels whose publishers must wait; nil for none.
     func heldChannels(at now: Int64, filter: (LinkID) -> ChannelFilter) -> ChannelFilter? {
         lagging.reduce(nil) { channels, link in
-            guard now - link.value.sentAt < Self.patienceMilliseconds else { return channels }
+            guard Self.isAwaited(sentAt: link.value.sentAt, at: now) else { return channels }
             let own = link.value.isFlooded ? .all : filter(link.key)
             return channels?.union(own) ?? own
         }
     }
+
+    /// Publishers wait only for a link that has lately taken bytes.
+    private static func isAwaited(sentAt: Int64, at now: Int64) -> Bool { now - sentAt < patienceMilliseconds }
 
     // MARK: Receiving
 

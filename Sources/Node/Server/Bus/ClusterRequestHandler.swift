@@ -75,7 +75,7 @@ final class ClusterRequestHandler {
         else { return }
         thread.state = former
         reply.clear()
-        reply.error("MISCONF This change needs nodes.conf, which cannot be saved now")
+        reply.error("MISCONF \(ClusterError.cannotSave.text)")
     }
 
     /// Sends the replies that have waited for nodes.conf, once it is saved or overdue.

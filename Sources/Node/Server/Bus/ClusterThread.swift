@@ -49,7 +49,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// The primary that this node copies; nil on a primary.
     private var source: ReplicationSource?
     private var tickCount = 0
-    /// What `ClusterPort.servingIdentity` was last computed from.
+    /// The facts from which `ClusterPort.servingIdentity` was last computed.
     private var toldNames: (map: SlotMap, cluster: ClusterID?, node: NodeID)?
     private var usageMeter = UsageMeter()
     private var filterKeeper: ChannelFilterKeeper

@@ -15,7 +15,8 @@ struct NodesFileKeeper {
     private let file: NodesFile
     private let disk: ClusterDisk
     private let lifecycle: Lifecycle
-    /// Those of the newest text. No version that the disk may have has fewer. Nil before the first save of a new node.
+    /// The commitments of the newest text. No version that the disk may have has fewer.
+    /// Nil before the first save of a new node.
     private var commitments: Commitments?
     private var held: [(effect: ClusterEffect, time: Instant)] = []
     /// Whether the newest text may not be in the file.

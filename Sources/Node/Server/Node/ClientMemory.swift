@@ -11,7 +11,7 @@ internal import Synchronization
 extension Client {
     /// The estimated memory of the object and of its entries in lists.
     private static let ownByteCount = 1024
-    /// What a remote session needs beyond that.
+    /// The further memory of a remote session.
     private static let remoteByteCount = 640
 
     /// The estimated memory of the client with its buffers and its state, such as subscriptions and queued commands.

@@ -18,7 +18,7 @@ final class GatewayCluster: SimulatedNetwork {
     var stopped: Set<Int> = []
     /// The nodes whose new changes are not safe, until they leave this set.
     var unconfirmed: Set<Int> = []
-    /// Those of them whose changes are lost.
+    /// The unconfirmed nodes whose changes are lost.
     var replaced: Set<Int> = []
     private var links: [SimulatedLink] = []
 
