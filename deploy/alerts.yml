@@ -70,6 +70,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} will soon refuse writes. Raise maxmemory, or add a shard."
+      - alert: ApusUnevictableKeys
+        expr: >-
+          topk by (job, instance) (1, apus_db_memory_unevictable_bytes{job="apus"})
+          and on (job, instance) apus_finding{kind=~"nearly-full|out-of-memory"}
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Keys that cannot be evicted fill {{ $labels.instance }}, most of all in {{ $labels.db }}. Let its consumers catch up, or raise maxmemory."
+      - alert: ApusDatabaseNearLimit
+        expr: >-
+          apus_db_memory_unevictable_bytes{job="apus"} / apus_db_memory_max_bytes > 0.8
+          and on (job, instance) apus_finding{kind=~"nearly-full-database|full-database"}
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.db }} of {{ $labels.instance }} will soon refuse writes. Let its consumers catch up, or raise database-maxmemory."
       - alert: ApusCannotSave
         expr: >-
           redis_rdb_last_bgsave_status{job="apus"} == 0 or redis_aof_last_write_status{job="apus"} == 0

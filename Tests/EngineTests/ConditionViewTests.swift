@@ -46,7 +46,12 @@ import Testing
         let view = ConditionView(conditions, version: 1, origin: origin, isClusterEnabled: false)
         let words = OwnedArguments([Array(name.utf8)])
         defer { extendLifetime((words, session)) }
-        switch view.verdict(on: WorkUnit(.request(words.arguments), command, of: session), at: 1, followsRedis70: false)
+        switch view.verdict(
+            on: WorkUnit(.request(words.arguments), command, of: session),
+            at: 1,
+            followsRedis70: false,
+            isInCache: false
+        )
         {
         case .run: return "runs"
         case .runUnlocked: return "runs unlocked"

@@ -125,6 +125,33 @@ tests:
         eval_time: 6m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
 
+  - name: ApusUnevictableKeys
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="nearly-full", severity="warning"}', values: 1x3}
+      - {series: 'apus_db_memory_unevictable_bytes{job="apus", instance="bad", db="db8"}', values: 10x3}
+      - {series: 'apus_db_memory_unevictable_bytes{job="apus", instance="bad", db="db11"}', values: 80x3}
+      - {series: 'apus_db_memory_unevictable_bytes{job="apus", instance="good", db="db11"}', values: 80x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusUnevictableKeys", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", db="db11", severity="warning"}', value: 1}]
+
+  - name: ApusDatabaseNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="nearly-full-database", severity="warning"}', values: 1x3}
+      - {series: 'apus_db_memory_unevictable_bytes{job="apus", instance="bad", db="db8"}', values: 85x3}
+      - {series: 'apus_db_memory_max_bytes{job="apus", instance="bad", db="db8"}', values: 100x3}
+      - {series: 'apus_db_memory_unevictable_bytes{job="apus", instance="bad", db="db9"}', values: 70x3}
+      - {series: 'apus_db_memory_max_bytes{job="apus", instance="bad", db="db9"}', values: 100x3}
+      - {series: 'apus_db_memory_unevictable_bytes{job="apus", instance="replica", db="db8"}', values: 85x3}
+      - {series: 'apus_db_memory_max_bytes{job="apus", instance="replica", db="db8"}', values: 100x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusDatabaseNearLimit", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", db="db8", severity="warning"}', value: 1}]
+
   - name: ApusCannotSave
     interval: 1m
     input_series:

@@ -44,16 +44,25 @@ def test_a_server_reads_the_files_in_a_folder_with_an_unusual_name(start, tmp_pa
         assert wire.call("CONFIG", "GET", "maxmemory")[1] == b"67108864"
 
 
-@pytest.mark.parametrize(("options", "policy"), [([], b"noeviction"), (["--cache"], b"allkeys-lru")])
-def test_queues_get_protected_databases_on_one_shard(start, tmp_path, options, policy):
+@pytest.mark.parametrize(
+    ("options", "values"),
+    [
+        ([], [b"8-15", b"8-15", b"noeviction", b""]),
+        (["--cache"], [b"8-15", b"8-15", b"allkeys-lru", b""]),
+        (["--cache-databases", "0-3"], [b"8-15", b"4-15", b"allkeys-lru", b"0-3"]),
+        (["--cache-databases", "1,9", "--cache"], [b"8 10-15", b"8 10-15", b"allkeys-lru", b"1 9"]),
+        (["--cache-databases", "0-15"], [b"", b"", b"allkeys-lru", b"0-15"]),
+    ],
+)
+def test_queues_get_protected_databases_on_one_shard(start, tmp_path, options, values):
     folder, node = tmp_path / "shop", start("apus", start=False, cluster=True)
     init(folder, "--port", node.port, *options)
     node.options = [str(folder / "apus.conf"), *node.options, "--http-port", "0", "--gateway-port", "0"]
-    names = ["single-shard-databases", "noeviction-databases", "maxmemory-policy"]
+    names = ["single-shard-databases", "noeviction-databases", "maxmemory-policy", "cache-databases"]
 
     with node.start().wire() as wire:
         wire.call("AUTH", "admin", (folder / "admin-password").read_text().strip())
-        assert [wire.call("CONFIG", "GET", name)[1] for name in names] == [b"8-15", b"8-15", policy]
+        assert [wire.call("CONFIG", "GET", name)[1] for name in names] == values
 
 
 def test_the_cache_of_redis_py_accepts_the_version_and_the_files_stay_portable(start, tmp_path):

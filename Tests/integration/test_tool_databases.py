@@ -213,9 +213,14 @@ def test_status_shows_each_database(cluster):
     fill(node.gateway, 1, 8)
 
     rows = [line.split() for line in tool.run("status", node).stdout.splitlines()]
+    databases = tool.status(node)["databases"]
 
-    assert ["0", "0", "all", "all", "no"] in rows and ["8", "40", "1032", first, "yes"] in rows
-    assert tool.status(node)["databases"] == [
+    assert ["0", "0", "all", "all", "no", "no", "0", "B", "none"] in rows
+    assert ["8", "40", "1032", first, "yes", "no"] in [row[:6] for row in rows]
+    assert [(each.pop("bytes") > 0, each.pop("isCache")) for each in databases] == [
+        (has_keys, False) for has_keys in (False, True, True, False)
+    ]
+    assert databases == [
         {"number": 0, "keys": 0, "isProtected": False},
         {"number": 1, "keys": 40, "isProtected": True},
         {"number": 8, "keys": 40, "isProtected": True, "slot": 1032, "shard": first},

@@ -72,6 +72,8 @@ public struct Configuration: Sendable {
     public var maxMemory = 0
     public var maxMemoryPolicy = MaxMemoryPolicy.noEviction
     public var protectedDatabases = DatabaseRanges()
+    public var cacheDatabases = DatabaseRanges()
+    public var databaseLimits = DatabaseLimits()
     public var maxMemorySamples = 5
     public var maxMemoryEvictionTenacity = 10
     public var maxMemoryClients = MemoryOrPercent.bytes(0)

@@ -1,6 +1,8 @@
 // Declares most directives of redis.conf, by subject; `Directive.all` lists all groups. Directives declared with
 // `ignored` have no effect. Most ranges are those of Redis 7.0.
 
+internal import ApusProtocol
+
 private let int32 = 0...Int(Int32.max)
 private let uint32 = 0...Int(UInt32.max)
 private let ports = 0...65535
@@ -143,6 +145,12 @@ extension Directive {
             .meaning("Which keys are evicted at `maxmemory`; `noeviction` refuses writes instead."),
         Directive("noeviction-databases", \.protectedDatabases, .databases(in: 0..<1 << 31))
             .meaning("The databases whose keys are never evicted, under any policy."),
+        Directive("database-maxmemory", \.databaseLimits, .databaseLimits)
+            .meaning("The memory of each named database on each shard, above which it evicts keys or refuses writes."),
+        Directive("cache-databases", \.cacheDatabases, .databases(in: 0..<DatabaseMask.sharedBit))
+            .meaning(
+                "The databases whose writes wait for no replica, and whose commands keep their order on each key."
+            ),
         Directive("maxmemory-samples", \.maxMemorySamples, .integer(1...Int(Int32.max)))
             .meaning("The number of keys that are compared for each eviction; more is more exact and slower."),
         Directive("maxmemory-eviction-tenacity", \.maxMemoryEvictionTenacity, .integer(0...100))

@@ -23,6 +23,8 @@ struct Database {
     private(set) var volatileCount = 0
     /// The number of keys in hidden slots, which are being imported. `keyCount` and `volatileCount` exclude these keys.
     private(set) var hiddenKeyCount = 0
+    /// The account of the database. `Keyspace.usedBytes(in:)` adds the latest changes.
+    var usedBytes = 0
 
     /// The position at which active expiry continues: a slot, and a bucket of its table.
     var expirySlot = 0

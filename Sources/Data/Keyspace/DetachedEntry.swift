@@ -11,32 +11,40 @@ public struct DetachedEntry: ~Copyable {
     private let entry: Entry
     private let memory: Memory
 
+    /// Makes the entry loose. The database that pays must have paid for it.
     init(_ entry: Entry, memory: Memory) {
         self.entry = entry
         self.memory = memory
+        memory.disown(entry.usedBytes)
     }
 
-    deinit { entry.free(to: memory) }
+    deinit { memory.keepingLoose { [entry, memory] in entry.free(to: memory) } }
 
     public func bless() { entry.isBlessed = true }
 
     /// Lends the entry to `body`.
     public func withEntry<Result, Failure: Error>(
         _ body: (Entry) throws(Failure) -> Result
-    ) throws(Failure) -> Result { try body(entry) }
+    ) throws(Failure) -> Result {
+        try memory.keepingLoose { () throws(Failure) in try body(entry) }
+    }
 
-    /// Gives the entry to the caller with `key` as its key, and counts its memory for `destination`.
+    /// Gives the entry to the caller with `key` as its key, and charges it to the database that pays in `destination`.
     consuming func release(as key: Key, to destination: Memory) -> Entry {
         let (entry, memory) = (entry, memory)
         discard self
         if entry.hasKey(key.bytes) {
-            memory.handOver(entry.usedBytes, to: destination)
+            let byteCount = entry.usedBytes
+            memory.handOver(byteCount, to: destination)
+            destination.own(byteCount)
             return entry
         }
         let renamed = Entry.make(key.bytes, expiry: entry.expiry, payload: entry.payload, memory: destination)
         renamed.evictionBits = entry.evictionBits
-        memory.handOver(entry.outsideUsedBytes, to: destination)
-        entry.freeEntryOnly(to: memory)
+        let byteCount = entry.outsideUsedBytes
+        memory.handOver(byteCount, to: destination)
+        destination.own(byteCount)
+        memory.keepingLoose { entry.freeEntryOnly(to: memory) }
         return renamed
     }
 }

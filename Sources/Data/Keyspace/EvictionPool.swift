@@ -38,6 +38,4 @@ struct EvictionPool {
     }
 
     mutating func popBest() -> Candidate? { candidates.popLast() }
-
-    mutating func removeAll() { candidates.removeAll(keepingCapacity: true) }
 }

@@ -31,6 +31,7 @@ extension Keyspace {
             precondition(hidden == self[index].hiddenKeyCount, "the number of hidden keys of a database is wrong")
             self[index].checkGroups()
             checkVolatileCollections(of: index)
+            checkAccount(of: index)
             if hasHadBlessedKeys { checkBlessedCounts(of: index) }
         }
         let volatileCounts = (0..<totalDatabaseCount).map(volatileCollectionCount)
@@ -92,6 +93,15 @@ extension Keyspace {
         precondition(volatile == list?.count ?? 0, "a listed hash has no fields with expiry")
         precondition(sets == self[database].volatileSetCount, "the number of volatile sets is wrong")
         list?.checkInvariants(in: environment)
+    }
+}
+
+extension Keyspace {
+    private func checkAccount(of database: Int) {
+        let list = self[database].volatileCollections?.usedBytes ?? 0
+        let counted = self[database].slots.reduce(list) { $0 + accountedBytes(of: self[database][$1]) }
+        let account = usedBytes(in: database)
+        precondition(counted == account, "database \(database) uses \(counted) bytes, but its account has \(account)")
     }
 }
 

@@ -114,6 +114,7 @@ extension Keyspace {
     /// Examines the next chain of the current table, or continues its resize. After the last table, calls `walkList`.
     private func walkTable(_ pass: inout Defragmentation, _ budget: inout Int) {
         let database = pass.database
+        charge(database)
         guard let slot = self[database].slotWithKeys(from: pass.slot, includingHidden: true) else {
             return walkList(&pass, &budget)
         }
@@ -160,8 +161,8 @@ extension Keyspace {
         var unfinished = pass.unfinished.removeLast()
         let isDone = unfinished.key.withBytes { bytes in
             let key = key(bytes, in: unfinished.database)
-            let table = self[unfinished.database][key.slot].find(bytes, hash: key.hash, in: environment)
-            guard let entry = table?.entry, entry.type != .string, !entry.isCold, entry.aggregate.gradualCopy == nil
+            let place = storedPlace(of: key, in: unfinished.database)
+            guard let entry = place?.entry, entry.type != .string, !entry.isCold, entry.aggregate.gradualCopy == nil
             else {
                 return true
             }

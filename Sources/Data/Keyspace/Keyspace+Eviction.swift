@@ -25,6 +25,8 @@ public struct EvictionPolicy: Equatable, Sendable {
     /// The approximate number of keys that are examined for each eviction.
     public let sampleCount: Int
     fileprivate var sparesTiered = false
+    /// If set, the keys of all other databases stay.
+    fileprivate var database: Int?
 
     fileprivate func spares(_ entry: Entry) -> Bool { sparesTiered && entry.cold?.holder.isOnDisk == true }
 
@@ -40,6 +42,12 @@ struct EvictionPosition {
     var bucket = 0
 }
 
+/// The progress of eviction, which lasts from one evicted key to the next.
+struct EvictionSearch {
+    fileprivate var position = EvictionPosition()
+    fileprivate var pool = EvictionPool()
+}
+
 extension Keyspace {
     /// Evicts the sampled key that ranks first by `evictionPolicy`. `lazyFreeing` decides how its value is freed.
     ///
@@ -48,10 +56,24 @@ extension Keyspace {
     public func evict(sparesTiered: Bool = false) -> Bool {
         guard var policy = evictionPolicy else { return false }
         policy.sparesTiered = sparesTiered
+        return evict(by: policy)
+    }
+
+    /// Like `evict`, but only among the keys of one database.
+    public func evict(from database: Int) -> Bool {
+        guard var policy = evictionPolicy, self[database].keyCount > 0 else { return false }
+        policy.database = database
+        let own = searchesInDatabases.removeValue(forKey: database) ?? EvictionSearch()
+        let common = exchange(&evictionSearch, with: own)
+        defer { searchesInDatabases[database] = exchange(&evictionSearch, with: common) }
+        return evict(by: policy)
+    }
+
+    private func evict(by policy: EvictionPolicy) -> Bool {
         while hasCandidates(policy) {
             sampleKeys(policy)
-            guard !evictionPool.isEmpty else { return false }  // No key may be evicted now (`isEligible`).
-            while let candidate = evictionPool.popBest() {
+            guard !evictionSearch.pool.isEmpty else { return false }  // No key may be evicted now (`isEligible`).
+            while let candidate = evictionSearch.pool.popBest() {
                 guard !protectedDatabases.contains(candidate.database), let place = place(of: candidate),
                     isEligible(place.entry, policy),
                     policy.order == .random || priority(of: place.entry, policy) >= candidate.priority
@@ -76,7 +98,8 @@ extension Keyspace {
     }
 
     private func isProtected(_ database: Int, _ policy: EvictionPolicy) -> Bool {
-        protectedDatabases.contains(database) || isNearlyAllBlessed(database, isVolatileOnly: policy.isVolatileOnly)
+        policy.database ?? database != database || protectedDatabases.contains(database)
+            || isNearlyAllBlessed(database, isVolatileOnly: policy.isVolatileOnly)
     }
 
     private func evict(at place: Table.EntryPosition, slot: Int, in database: Int) {
@@ -97,8 +120,11 @@ extension Keyspace {
             if let slot = nextSlot(policy) {
                 sampleKeys(slot: slot, policy, &sampling)
             } else {
-                let next = firstDatabase(from: evictionPosition.database + 1, isVolatileOnly: policy.isVolatileOnly)
-                evictionPosition = EvictionPosition(database: next ?? 0)
+                let next = firstDatabase(
+                    from: evictionSearch.position.database + 1,
+                    isVolatileOnly: policy.isVolatileOnly
+                )
+                evictionSearch.position = EvictionPosition(database: next ?? 0)
                 if next == nil { roundsLeft -= 1 }
             }
         }
@@ -110,19 +136,21 @@ extension Keyspace {
     }
 
     private func shouldContinue(_ sampling: Sampling) -> Bool {
-        sampling.keysLeft > 0 && (sampling.bucketsLeft > 0 || evictionPool.isEmpty)
+        sampling.keysLeft > 0 && (sampling.bucketsLeft > 0 || evictionSearch.pool.isEmpty)
     }
 
-    /// Advances `evictionPosition` until its slot has keys (with an expiry, if the policy requires one), and returns
+    /// Advances `evictionSearch.position` until its slot has keys (with an expiry, if the policy requires one), and returns
     /// the slot. Nil at the end of the database.
     private func nextSlot(_ policy: EvictionPolicy) -> Int? {
-        let database = evictionPosition.database
+        let database = evictionSearch.position.database
         if policy.isVolatileOnly, self[database].volatileCount == 0 { return nil }
         guard !isProtected(database, policy) else { return nil }
-        var start = evictionPosition.slot
+        var start = evictionSearch.position.slot
         while let slot = self[database].slotWithKeys(from: start) {
             if !policy.isVolatileOnly || self[database][slot].volatileCount > 0, !isSpared(slot: slot) {
-                if slot != evictionPosition.slot { (evictionPosition.slot, evictionPosition.bucket) = (slot, 0) }
+                if slot != evictionSearch.position.slot {
+                    (evictionSearch.position.slot, evictionSearch.position.bucket) = (slot, 0)
+                }
                 return slot
             }
             start = slot + 1
@@ -132,18 +160,18 @@ extension Keyspace {
 
     /// Examines the next buckets of a table until `shouldContinue` is false or the table ends.
     private func sampleKeys(slot: Int, _ policy: EvictionPolicy, _ sampling: inout Sampling) {
-        let database = evictionPosition.database
+        let database = evictionSearch.position.database
         let table = self[database][slot]
-        while shouldContinue(sampling), evictionPosition.bucket < table.chainCount {
-            let chain = table.chain(evictionPosition.bucket)
+        while shouldContinue(sampling), evictionSearch.position.bucket < table.chainCount {
+            let chain = table.chain(evictionSearch.position.bucket)
             if policy.isVolatileOnly, !chain.mayContainVolatile {
                 skipPermanentKeys(in: table, &sampling)
                 continue
             }
-            evictionPosition.bucket += 1
+            evictionSearch.position.bucket += 1
             sampling.bucketsLeft -= 1
-            if evictionPosition.bucket < table.chainCount {
-                let next = table.chain(evictionPosition.bucket)
+            if evictionSearch.position.bucket < table.chainCount {
+                let next = table.chain(evictionSearch.position.bucket)
                 if !policy.isVolatileOnly || next.mayContainVolatile { next.prefetchEntries(next.occupied) }
             }
             var hasVolatile = false
@@ -156,25 +184,25 @@ extension Keyspace {
             }
             if policy.isVolatileOnly, !hasVolatile { chain.mayContainVolatile = false }
         }
-        if evictionPosition.bucket >= table.chainCount {
-            (evictionPosition.slot, evictionPosition.bucket) = (slot + 1, 0)
+        if evictionSearch.position.bucket >= table.chainCount {
+            (evictionSearch.position.slot, evictionSearch.position.bucket) = (slot + 1, 0)
         }
     }
 
-    /// Advances `evictionPosition` from a chain without volatile keys to the next one that may have some.
+    /// Advances `evictionSearch.position` from a chain without volatile keys to the next one that may have some.
     private func skipPermanentKeys(in table: Table, _ sampling: inout Sampling) {
-        let start = evictionPosition.bucket
+        let start = evictionSearch.position.bucket
         table.noteUnmarked(chain: start)
-        evictionPosition.bucket = table.volatileChain(after: start)
+        evictionSearch.position.bucket = table.volatileChain(after: start)
         // A long skip reads little, but hardly any of it is in the processor's cache.
-        sampling.bucketsLeft -= min(evictionPosition.bucket - start, Keyspace.mostBuckets / 2)
+        sampling.bucketsLeft -= min(evictionSearch.position.bucket - start, Keyspace.mostBuckets / 2)
     }
 
     private func offer(_ entry: Entry, slot: Int, in database: Int, _ policy: EvictionPolicy) {
         let priority = priority(of: entry, policy)
-        guard evictionPool.admits(priority) else { return }
+        guard evictionSearch.pool.admits(priority) else { return }
         let hash = environment.hasher.hash(of: entry.key)
-        evictionPool.offer(.init(entry: entry, hash: hash, database: database, slot: slot, priority: priority))
+        evictionSearch.pool.offer(.init(entry: entry, hash: hash, database: database, slot: slot, priority: priority))
     }
 
     private func isEligible(_ entry: Entry, _ policy: EvictionPolicy) -> Bool {

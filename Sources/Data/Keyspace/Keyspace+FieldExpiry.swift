@@ -73,6 +73,7 @@ extension Keyspace {
     }
 
     private func list(_ key: Key, _ type: ValueType, in database: Int, at time: Int64) {
+        charge(database)
         let list = self[database].volatileCollections ?? ElementTable(holdingValues: false, memory: memory)
         self[database].volatileCollections = list
         if let place = list.find(key.bytes, hash: key.hash) {
@@ -131,6 +132,7 @@ extension Keyspace {
         guard let list = self[database].volatileCollections, let place = list.find(key, hash: hash) else {
             preconditionFailure("a listed hash is missing in the list of volatile hashes")
         }
+        charge(database)
         list.remove(at: place, in: environment)
         listedCollectionCount -= 1
         if type == .set { self[database].volatileSetCount -= 1 }
@@ -151,7 +153,9 @@ extension Keyspace {
         self[database].volatileCollections = nil
         listedCollectionCount -= list.count
         self[database].volatileSetCount = 0
+        charge(database)
         if lazily {
+            memory.disown(list.usedBytes)
             lazyFreeList.freeLater(unsafe Aggregate(.set, .hashTable, base: list.base))
         } else {
             list.free(to: memory)
@@ -204,6 +208,7 @@ extension Keyspace {
 
     private func expireFields(in database: Int, budget: inout Int) {
         guard !self[database].fieldSweepPause.contains(now) else { return }
+        charge(database)
         while let list = self[database].volatileCollections {
             guard let place = list.findExpired(before: now, budget: &budget, memory: memory) else {
                 if budget > 0 { self[database].fieldSweepPause = now..<now + list.sweepPause }

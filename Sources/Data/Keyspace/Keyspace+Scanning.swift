@@ -167,6 +167,7 @@ extension Keyspace {
 
     /// Begins to shrink the table of `slot` if it is sparse. Must not be called during an iteration over the table.
     func finishPass(slot: Int, in database: Int) {
+        charge(database)
         self[database][slot].shrinkIfSparse(in: environment)
         listIfResizing(slot: slot, in: database)
     }

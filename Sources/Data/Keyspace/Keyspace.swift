@@ -35,6 +35,7 @@ public final class Keyspace {
     public let databaseCount: Int
     /// The number of databases, including the staged and the retired ones.
     let totalDatabaseCount: Int
+    var ledger = Ledger()
     var databasesWithKeys = DatabaseList()
     var databasesWithExpiries = DatabaseList()
     var databasesWithVolatileCollections = DatabaseList()
@@ -100,12 +101,13 @@ public final class Keyspace {
     public internal(set) var hasHadBlessedKeys = false
     /// The policy for evicting keys when memory is short. Nil: no key is evicted.
     public var evictionPolicy: EvictionPolicy? {
-        didSet { if evictionPolicy != oldValue { evictionPool.removeAll() } }
+        didSet { if evictionPolicy != oldValue { (evictionSearch, searchesInDatabases) = (EvictionSearch(), [:]) } }
     }
     /// The number of evicted keys.
     public internal(set) var evictedCount = 0
-    var evictionPool = EvictionPool()
-    var evictionPosition = EvictionPosition()
+    var evictionSearch = EvictionSearch()
+    /// The searches of the databases that have exceeded a limit of their own.
+    var searchesInDatabases: [Int: EvictionSearch] = [:]
 
     /// The current defragmentation pass.
     var defragmentation: Defragmentation?
@@ -185,6 +187,7 @@ public final class Keyspace {
             )
             unsafe (databaseBase + index).initialize(to: database)
         }
+        memory.disown(memory.usedBytes)
     }
 
     deinit {
@@ -305,7 +308,9 @@ public final class Keyspace {
     /// The fast path of `lookUp`, without recording the access. Nil does not mean that the key is absent.
     @inline(__always)
     func lookUpQuickly(_ key: Key, in database: Int) -> Entry? {
-        self[database][key.slot].lookUpQuickly(key.bytes, hash: key.hash)
+        // The payer is a valid index, so this comparison replaces the check of the bounds.
+        guard database == ledger.payer else { return nil }
+        return unsafe databaseBase[database][key.slot].lookUpQuickly(key.bytes, hash: key.hash)
     }
 
     /// Whether `key` exists. This does not count as an access.
@@ -329,11 +334,18 @@ public final class Keyspace {
     /// Like `find`, but the value stays cold if it is.
     @inline(__always)
     func findKey(_ key: Key, in database: Int, writing: Bool = false) -> Table.EntryPosition? {
-        guard let place = self[database][key.slot].find(key.bytes, hash: key.hash, in: environment) else { return nil }
+        guard let place = storedPlace(of: key, in: database) else { return nil }
         if place.entry.hasExpiry, place.entry.expiryTime < now {
             return keepsExpired(at: place, key, in: database, writing: writing) ? place : nil
         }
         return place
+    }
+
+    /// Like `findKey`, but the key may have expired.
+    @inline(__always)
+    func storedPlace(of key: Key, in database: Int) -> Table.EntryPosition? {
+        charge(database)
+        return unsafe databaseBase[database][key.slot].find(key.bytes, hash: key.hash, in: environment)
     }
 
     // MARK: Changing
@@ -353,6 +365,7 @@ public final class Keyspace {
 
     /// Removes the entry at `place` from its table and returns it. The caller then owns it.
     func takeOut(_ place: Table.EntryPosition, slot: Int, in database: Int, shrinking: Bool = true) -> Entry {
+        charge(database)
         let entry = self[database][slot].remove(at: place, in: environment)
         if entry.isHashOrSet { unlist(entry, in: database) }
         if entry.isBlessed { countBlessed(-1, entry, in: database) }
@@ -464,87 +477,6 @@ public final class Keyspace {
         return slots
     }
 
-    // MARK: Whole databases
-
-    /// Exchanges the contents of two databases.
-    public func swap(_ first: Int, _ second: Int) {
-        guard first != second else { return }
-        let database = self[first]
-        self[first] = self[second]
-        self[second] = database
-        noteContent(of: first)
-        noteContent(of: second)
-        snapshotWalk?.originals.swapAt(first, second)
-        for index in resizing.indices {
-            if resizing[index].database == first {
-                resizing[index].database = second
-            } else if resizing[index].database == second {
-                resizing[index].database = first
-            }
-        }
-        if !isRetired(first), !isRetired(second) { report(.swapped(first, second)) }
-    }
-
-    /// Removes all keys of a database, including hidden ones. If a snapshot still needs them, they are freed after it
-    /// ends, whatever `lazily` is.
-    ///
-    /// - Parameter lazily: whether `collectGarbage` frees the entries later.
-    /// - Returns: the number of removed keys that were visible.
-    @discardableResult
-    public func flush(_ database: Int, lazily: Bool) -> Int {
-        if !isRetired(database) { report(.flushed(database: database)) }
-        let count = self[database].keyCount
-        self[database].averageTTL = 0
-        if retire(database) { return count }
-        unlistAllCollections(of: database, lazily: lazily)
-        self[database].blessed = BlessedCounts()
-        var start = 0
-        while let slot = self[database].slotWithKeys(from: start, includingHidden: true) {
-            flush(slot: slot, of: database, lazily: lazily)
-            start = slot + 1
-        }
-        // A table without keys may still have buckets while it is being shrunk.
-        for table in resizing where table.database == database {
-            flush(slot: table.slot, of: database, lazily: lazily)
-        }
-        return count
-    }
-
-    /// Removes all keys of all databases. Returns the number of removed keys that were visible.
-    @discardableResult
-    public func flushAll(lazily: Bool) -> Int {
-        let databases = Set(usedDatabases + resizing.map(\.database).filter { $0 < databaseCount })
-        defer { databasesWithKeys = DatabaseList() }
-        return databases.sorted().reduce(0) { $0 + flush($1, lazily: lazily) }
-    }
-
-    /// Removes all keys of a slot, for example when the slot has moved to another node. Returns their number.
-    /// The caller reports `slotGone`, once for all databases.
-    ///
-    /// - Parameter preserving: whether a running snapshot still gets the keys. If it needs them, they are freed after
-    ///   it ends, whatever `lazily` is.
-    @discardableResult
-    public func flush(slot: Int, of database: Int, lazily: Bool, preserving: Bool = false) -> Int {
-        unlistVolatileCollections(ofSlot: slot, in: database)
-        uncountBlessedKeys(ofSlot: slot, in: database)
-        var table = self[database][slot]
-        let count = table.count
-        var empty = Table()
-        empty.isListedForResize = table.isListedForResize  // `resizing` keeps its record of this slot.
-        empty.isHidden = table.isHidden
-        self[database][slot] = empty
-        adjust(database, slot: slot, keys: -count, volatile: -table.volatileCount)
-        if preserving, snapshotWalk?.retire(table, ofSlot: slot, in: database) == true {
-            hasRetiredKeys = true
-        } else if lazily {
-            lazyFreeList.freeLater(table)
-        } else {
-            var budget = Int.max
-            _ = table.freeSlice(budget: &budget, memory: memory) { $0.free(to: memory) }
-        }
-        return count
-    }
-
     // MARK: Resizing in idle time
 
     @inline(__always)
@@ -560,6 +492,7 @@ public final class Keyspace {
     public func rehashSlice(budget: Int) -> Bool {
         var left = budget
         while left > 0, let (database, slot) = resizing.last {
+            charge(database)
             if !self[database][slot].isResizing { self[database][slot].shrinkIfSparse(in: environment) }
             guard self[database][slot].isResizing else {
                 self[database][slot].isListedForResize = false

@@ -20,7 +20,7 @@ public struct LazyFreeing: OptionSet, Sendable {
 
 /// Removed values and whole tables that are freed in slices.
 ///
-/// Memory: owns the tables and values.
+/// Memory: owns the tables and values, which are loose.
 struct LazyFreeList {
     private var tables: [Table] = []
     private var values: [Aggregate] = []
@@ -108,7 +108,8 @@ extension Keyspace {
     func freeValue(of entry: Entry, lazily: Bool) {
         if let journal = journal(of: entry) { return journal.setValueAside(in: self, freesLazily: lazily) }
         guard lazily, let value = entry.largeValue else { return entry.freeOutside(to: memory) }
-        lazyFreeList.catchUp(at: now, memory: memory)
+        memory.keepingLoose { lazyFreeList.catchUp(at: now, memory: memory) }
+        memory.disown(value.usedBytes)
         lazyFreeList.freeLater(value)
     }
 
@@ -132,7 +133,7 @@ extension Keyspace {
     ///
     /// - Returns: whether there is more to free.
     public func collectGarbage(budget: Int) -> Bool {
-        lazyFreeList.collect(budget: budget, memory: memory)
+        memory.keepingLoose { lazyFreeList.collect(budget: budget, memory: memory) }
         return !lazyFreeList.isEmpty
     }
 }

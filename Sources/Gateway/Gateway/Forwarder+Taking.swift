@@ -100,7 +100,7 @@ extension Forwarder {
         }
 
         let batch = gateway.takeBatch(in: session.database)
-        batch.kind = .pipeline
+        (batch.kind, batch.plan.isStrict) = (.pipeline, !isPerKey)
         var request = first
         while true {
             if request.command.flags.contains(.runsScript), case .script(.source) = request.command.scope {

@@ -5,6 +5,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusSystem
@@ -101,6 +102,10 @@ package final class Forwarder {
     }
 
     package var watchesElsewhere: Bool { router.watchesElsewhere }
+    /// Whether the selected database is a cache.
+    var isInCache: Bool { ShardAccess(gateway.executor).caches.contains(DatabaseMask(session.database)) }
+    /// Whether the commands of the client keep their order only on each key.
+    var isPerKey: Bool { gateway.settings.consistency == .perKey || isInCache }
     var isOfNode: Bool { ownProfile != nil }
     /// The estimated memory of the client's state. The gateway counts the requests and replies of jobs.
     package var byteCount: Int { 700 + allStreams.count * LinkStream.ownByteCount }

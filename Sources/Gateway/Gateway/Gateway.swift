@@ -294,6 +294,7 @@ package final class Gateway {
         batch.begin(with: topology, at: now)
         (batch.plan.database, batch.plan.placement, batch.plan.leavesWhole) = (database, topology.placement, false)
         batch.plan.isStrict = settings.consistency == .strict
+        batch.plan.isCache = ShardAccess(executor).caches.contains(DatabaseMask(database))
         return batch
     }
 

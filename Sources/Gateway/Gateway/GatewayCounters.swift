@@ -16,6 +16,8 @@ package struct GatewayCounters: Sendable {
     /// The runs that have left some or all of their commands to be sent again.
     package var shortenedRunCount = 0
     package var timeoutCount = 0
+    /// The commands of caches that have failed at once, because their shard was down.
+    package var downShardCount = 0
     package var unknownOutcomeCount = 0
     /// The commands and transactions that have run on several shards at once.
     package var transactionCount = 0

@@ -6,7 +6,7 @@
 
 public import ApusCluster
 public import ApusKeyspace
-internal import ApusProtocol
+public import ApusProtocol
 internal import Synchronization
 
 /// A pause of commands.
@@ -69,6 +69,12 @@ public struct Conditions: Sendable {
     public var awaitsReplicas = false
     /// Nil if writes are allowed.
     public var writeRefusal: WriteRefusal?
+    /// The databases that count as caches.
+    public var caches: DatabaseMask = []
+    /// Whether caches take writes although `awaitsReplicas` is set, or `writeRefusal` is `tooFewReplicas`.
+    public var lacksOnlyQuorum = false
+    /// Whether writes to caches wait, because they would outrun the replicas.
+    public var holdsCacheWrites = false
     /// Whether this node copies the data of a primary.
     public var isReplica = false
     /// The primary as `host:port`; nil if this node is not a replica.
@@ -114,7 +120,7 @@ extension Conditions {
         (conditions.slotMap, conditions.pauses, conditions.decisionCount) = (nil, [:], 0)
         (conditions.writeRefusal, conditions.isReadOnly, conditions.isStale) = (nil, false, false)
         (conditions.isLoading, conditions.isStaging, conditions.slowScripts) = (false, false, [])
-        conditions.awaitsReplicas = false
+        (conditions.awaitsReplicas, conditions.caches, conditions.holdsCacheWrites) = (false, [], false)
         return conditions
     }
 }

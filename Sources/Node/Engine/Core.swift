@@ -44,6 +44,7 @@ public final class Core: @unchecked Sendable {
     public let figures: FigureBoard
     public let conditions: ConditionBoard
     public let memory = MemoryBudget()
+    let databaseUsage: DatabaseUsage
     public let occupancy = Occupancy()
     public let denials = Mutex(DenialLog())
     public let hotKeys = HotKeys()
@@ -113,6 +114,7 @@ public final class Core: @unchecked Sendable {
         pinnedKeys = context.pinnedKeys
         self.keyGuards = keyGuards.map { $0.init(context) }
         observers = (0..<partitions.count).map { KeyObservers(partition: $0) }
+        databaseUsage = DatabaseUsage(databaseCount: partitions.databaseCount)
         figures = FigureBoard(partitionCount: partitions.count)
         let hold = partitions.take(partitions.all, at: 0)
         for keyspace in hold.all {

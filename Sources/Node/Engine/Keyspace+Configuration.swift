@@ -64,7 +64,8 @@ extension ValueLimits {
 extension EvictionPolicy {
     /// The policy of `maxmemory`, `maxmemory-policy` and `maxmemory-samples`; nil if no key is evicted.
     fileprivate init?(_ configuration: Configuration) {
-        guard configuration.maxMemory > 0, !configuration.isImportModeOn else { return nil }
+        let hasLimit = configuration.maxMemory > 0 || !configuration.databaseLimits.isEmpty
+        guard hasLimit, !configuration.isImportModeOn else { return nil }
         let (order, isVolatileOnly): (Order, Bool)
         switch configuration.maxMemoryPolicy {
         case .noEviction: return nil

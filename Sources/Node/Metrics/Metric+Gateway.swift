@@ -48,6 +48,10 @@ extension Metric {
             $0.sum(\.gateway.counters.timeoutCount)
         }
         .exported(as: "apus_gateway_timeouts_total")
+        counter("gateway_cache_failures", "Commands in caches that failed at once, because their shard was down.") {
+            $0.sum(\.gateway.counters.downShardCount)
+        }
+        .exported(as: "apus_gateway_cache_failures_total")
         counter("gateway_unknown_outcomes", "Writes that may or may not have been applied.") {
             $0.sum(\.gateway.counters.unknownOutcomeCount)
         }

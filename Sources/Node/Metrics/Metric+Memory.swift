@@ -39,6 +39,17 @@ extension Metric {
             .exported(as: "redis_memory_max_bytes")
         text("maxmemory_human", "The same with a unit.") { MetricValue.size($0.configuration.maxMemory) }
         text("maxmemory_policy", "Which keys are evicted at the limit.") { $0.configuration.maxMemoryPolicy.rawValue }
+        lines("memory_db", by: "number", "A database's memory, the part that cannot be evicted, and its limit or 0.") {
+            for database in $0.databaseMemory {
+                $1.line(database.number).with("used_bytes", database.usedBytes)
+                    .with("unevictable_bytes", database.unevictableBytes).with("limit_per_shard", database.limit ?? 0)
+            }
+        }
+        perDatabase("apus_db_memory_used_bytes", "The keys, values and tables of a database.") { $0.usedBytes }
+        perDatabase("apus_db_memory_unevictable_bytes", "The part of a database that no policy may evict.") {
+            $0.unevictableBytes
+        }
+        perDatabase("apus_db_memory_max_bytes", "The `database-maxmemory` of a database that has one.") { $0.limit }
         gauge("allocator_frag_ratio", "Active by allocated memory.") { ratio($0.memory.active, $0.memory.allocated) }
             .exported()
         gauge("allocator_frag_bytes", in: .bytes, "Active minus allocated memory.") {
@@ -117,6 +128,16 @@ extension Metric {
         text("used_memory_scripts_human", "The same with a unit.") { MetricValue.size($0.sourceByteCount) }
 
         series("redis_config_maxmemory", in: .bytes, help: "The directive `maxmemory`.") { $0.configuration.maxMemory }
+    }
+
+    private static func perDatabase(_ name: String, _ help: String, read: @escaping @Sendable (DatabaseMemory) -> Int?)
+        -> Metric
+    {
+        family(name, in: .bytes, by: ["db"], help: help) { reading in
+            reading.databaseMemory.compactMap { database in
+                read(database).map { MetricSample("db\(database.number)", value: $0) }
+            }
+        }
     }
 
     private static func ratio(_ part: Int, _ whole: Int) -> Double { Double(part) / Double(max(1, whole)) }

@@ -21,6 +21,9 @@ extension NodeReading {
         let hasFailedSave = saving.hasFailed || appendOnly.hasRewriteFailed || appendOnly.writeError != nil
         let isForgotten = conditions.slotMap?.isForgotten == true
         let fitness = cluster?.fitness ?? []
+        // A standby is as full as its source makes it.
+        let mayFill = takesWrites && !conditions.standby.isOn
+        let limited = mayFill && !configuration.databaseLimits.isEmpty ? databaseMemory : []
         let claims: [(FindingKind, Bool)] = [
             (.failingDisk, refusal?.isAboutDisk == true),
             (.failedSave, hasFailedSave && refusal?.isAboutDisk != true),
@@ -28,6 +31,9 @@ extension NodeReading {
             (.sickDisk, fitness.contains(.diskStalls) || node.failingDiskParts.contains { $0 != .appendOnlyFile }),
             (.stallingProcess, fitness.contains(.processStalls)),
             (.outOfMemory, takesWrites && isOutOfMemory),
+            (.nearlyFull, mayFill && isNearlyFull && !isOutOfMemory),
+            (.fullDatabase, limited.contains(where: \.isFull)),
+            (.nearlyFullDatabase, limited.contains { $0.isNearlyFull && !$0.isFull }),
             (.tooFewReplicas, refusal == .tooFewReplicas),
             (.loading, link == nil && conditions.isLoading),
             (.slowScript, conditions.hasSlowScript),
@@ -63,7 +69,10 @@ extension NodeReading {
     package var clusterInfoText: String {
         let (kinds, port) = (findings.map(\.rawValue), configuration.http.port)
         let single = DatabaseRanges(core.conditions.current.slotMap?.placement.databases ?? [])
-        let databases = [("single_shard", single), ("noeviction", configuration.protectedDatabases)]
+        let databases = [
+            ("single_shard", single), ("noeviction", configuration.protectedDatabases),
+            ("cache", DatabaseRanges(core.conditions.current.caches)),
+        ]
         let lines = databases.filter { !$0.1.isEmpty }.map { "cluster_\($0)_databases:\($1)\r\n" }
         return "cluster_findings:\(kinds.isEmpty ? "none" : kinds.joined(separator: ","))\r\n"
             + (port == 0 ? "" : "cluster_console_port:\(port)\r\n") + lines.joined()

@@ -29,6 +29,13 @@ struct Init: ParsableCommand {
     @Option(help: "The port for cluster clients. The console is 1000 higher, and the gateway 2000.") var port = 7000
     @Option(help: .init("The memory of each node.", valueName: "size")) var maxmemory = "1gb"
     @Flag(help: "At --maxmemory, evict keys of the databases 0 to 7. Those of 8 to 15 always stay.") var cache = false
+    @Option(
+        help: .init(
+            "The databases that are caches, such as 0-3. They are faster, and a crash can lose their last writes. At --maxmemory, their keys are evicted.",
+            valueName: "list"
+        )
+    )
+    var cacheDatabases: String?
     @Option(help: .init("The continuous backup: file:///folder or s3://bucket/prefix.", valueName: "url"))
     var archiveUrl: String?
     @Flag(help: "Encrypt all connections, with certificates of a new authority.") var tls = false
@@ -45,13 +52,27 @@ struct Init: ParsableCommand {
 
     private var leastNodes: Int { 3 * (replicas + 1) }
 
+    /// Nil if --cache-databases is invalid.
+    private var caches: [Int]? {
+        guard let cacheDatabases else { return [] }
+        guard let list = DatabaseRanges(parsing: Array(cacheDatabases.utf8)), let last = list.ranges.last,
+            last.upperBound < DatabaseCounts.ofGateway
+        else { return nil }
+        return list.ranges.flatMap { $0 }
+    }
+
     private var addresses: [String] {
         let hosts =
             seeds.isEmpty ? ["127.0.0.1"] : seeds.flatMap { $0.split { $0 == "," || $0 == " " }.map(String.init) }
         return hosts.map { $0.contains(":") && !$0.hasSuffix("]") ? $0 : "\($0):\(port)" }
     }
 
+    private var evictsKeys: Bool { cache || cacheDatabases != nil }
+
     func validate() throws {
+        guard caches != nil else {
+            throw ValidationError("--cache-databases needs numbers or ranges from 0 to 15, such as 0-3 or 1,4-5.")
+        }
         guard tls || tlsHost.isEmpty else { throw ValidationError("--tls-host needs --tls.") }
         guard folder != nil || seeds.count <= 1 else {
             throw ValidationError("Name the folder, or `.`, before --seeds, which takes all the words after it.")
@@ -133,6 +154,27 @@ struct Init: ParsableCommand {
             """
     }
 
+    private var databaseLines: String {
+        func list(_ numbers: [Int]) -> String {
+            numbers.isEmpty ? "\"\"" : DatabaseRanges(numbers.map { $0...$0 }).description
+        }
+        let caches = caches ?? []
+        let queues = (8..<DatabaseCounts.ofGateway).filter { !caches.contains($0) }
+        let protected = (cache || caches.isEmpty ? [] : (0..<8).filter { !caches.contains($0) }) + queues
+        let cacheLines = """
+            # The writes of a cache wait for no replica, and its commands keep their order only on each key.
+            cache-databases \(list(caches))
+
+            """
+        return (caches.isEmpty ? "" : cacheLines) + """
+            # The gateway has 16 databases. Each of these is for job queues: it is whole on one shard, and never evicted.
+            single-shard-databases \(list(queues))
+            noeviction-databases \(list(protected))
+            # With this limit for each queue, one that grows cannot take the memory of the other databases.
+            # database-maxmemory 8-15 250mb
+            """
+    }
+
     private func text(in folder: String, _ passwords: [String: String]) throws -> String {
         func user(_ name: String) -> String { "user \(name) on >\(passwords[name] ?? randomID())" }
         let isLocal = addresses.allSatisfy { $0.hasPrefix("127.0.0.1:") || $0.hasPrefix("localhost:") }
@@ -166,12 +208,10 @@ struct Init: ParsableCommand {
             replica-write-quorum \(replicas >= 2 ? 1 : 0)
             appendonly yes
             \(try line("maxmemory", [MemorySize(option: maxmemory).spelling]))
-            \(cache ? "" : "# ")maxmemory-policy allkeys-lru
+            \(evictsKeys ? "" : "# ")maxmemory-policy allkeys-lru
             \(try archiveUrl.map { try line("archive-url", [$0]) } ?? "# archive-url s3://bucket/prefix")
 
-            # The gateway has 16 databases. Each of these is for job queues: it is whole on one shard, and never evicted.
-            single-shard-databases 8-15
-            noeviction-databases 8-15
+            \(databaseLines)
 
             # Libraries look at the version: the client-side cache of redis-py refuses one below 7.4.
             compatible-version 8.8
@@ -201,8 +241,9 @@ struct Init: ParsableCommand {
             guard case .refused(_, let reason) = error else { throw error }
             throw ValidationError("The value of \(name) is invalid: \(reason)")
         }
-        if name == "maxmemory", cache, trial.maxMemory == 0 {
-            throw ValidationError("--cache needs a --maxmemory above 0, because keys are evicted only at that limit.")
+        if name == "maxmemory", evictsKeys, trial.maxMemory == 0 {
+            let option = cache ? "--cache" : "--cache-databases"
+            throw ValidationError("\(option) needs a --maxmemory above 0, because keys are evicted only at that limit.")
         }
         let words = values.map { value in
             let text = quoted(Array(value.utf8)).text

@@ -141,12 +141,17 @@ extension ClusterStatus {
 
     /// None if the summary says all about the only database.
     private var databaseLines: [String] {
-        guard databases.contains(where: { $0.number != 0 || $0.isProtected }) else { return [] }
+        guard databases.contains(where: { $0.number != 0 || $0.isProtected || $0.isCache || $0.limit != nil }) else {
+            return []
+        }
         let rows: [[String]] = databases.map { database in
             let place: [String] = database.slot.map { ["\($0)", database.shard ?? "none"] } ?? ["all", "all"]
-            return ["\(database.number)", "\(database.keys)"] + place + [database.isProtected ? "yes" : "no"]
+            let kind: [String] = [database.isProtected, database.isCache].map { $0 ? "yes" : "no" }
+            let memory: [String] = [database.bytes.map(byteText) ?? "unknown", database.limit.map(byteText) ?? "none"]
+            return ["\(database.number)", "\(database.keys)"] + place + kind + memory
         }
-        return [""] + Figures.table([["DATABASE", "KEYS", "SLOT", "SHARD", "PROTECTED"]] + rows, numbers: 1...1)
+        let header = ["DATABASE", "KEYS", "SLOT", "SHARD", "PROTECTED", "CACHE", "MEMORY", "LIMIT"]
+        return [""] + Figures.table([header] + rows, numbers: 1...1)
     }
 }
 

@@ -1,5 +1,7 @@
 // The cluster settings of this node. Comments name the directives of redis.conf in parentheses.
 
+public import ApusProtocol
+
 /// The kind of address that redirections and CLUSTER SLOTS contain.
 public enum EndpointType: Sendable {
     case ip, hostname, unknown
@@ -94,6 +96,8 @@ public struct ClusterConfiguration: Equatable, Sendable {
     public var allNodesVote = false
     /// Whether the cluster stays one shard, and commands may use several slots (`cluster-allow-cross-slot`).
     public var allowsCrossSlot = false
+    /// `cache-databases`.
+    public var cacheDatabases: DatabaseMask = []
     /// The name of that shard for Sentinel's clients; empty if they are not served (`cluster-sentinel-name`).
     public var sentinelName = ""
 

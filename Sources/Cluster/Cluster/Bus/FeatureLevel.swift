@@ -55,13 +55,17 @@ public enum ClusterFeature: Sendable {
     case fitness
     /// The node tells a publisher which messages it wants.
     case channelFilters
+    /// The node announces its caches.
+    case cacheDatabases
+    /// The node understands that a database of a shard is too full for the call of a script.
+    case databaseLimits
 
     var level: FeatureLevel {
         switch self {
         case .transactions: .apus11
         case .scriptsAcrossShards, .signedLinks, .clusterView, .logicalClock, .fullSearch: .apus12
         case .pipelineRuns, .batchedCalls, .scriptSearch, .streamPeeks, .placement, .standby, .commandsOf13: .apus13
-        case .earlyCommits, .namedTimeouts, .fitness, .channelFilters: .apus14
+        case .earlyCommits, .namedTimeouts, .fitness, .channelFilters, .cacheDatabases, .databaseLimits: .apus14
         }
     }
 }

@@ -240,6 +240,11 @@ extension ClusterCore {
         {
             extensions.append(report.pingExtension)
         }
+        if !configuration.cacheDatabases.isEmpty,
+            receiver.flatMap({ nodes[$0].reported.featureLevel })?.supports(.cacheDatabases) == true
+        {
+            extensions.append(.caches(configuration.cacheDatabases))
+        }
         extensions.append(.shard(myself.shard))
         return extensions
     }

@@ -98,6 +98,7 @@ struct FailureDetector: Sendable {
         core.nodes[index].flags.remove(.failed)
         core.log(.notice, "Node \(node.id) answers again and is alive")
         core.record(.recovered, index)
+        core.noteChangeOfLivingMembers()
         core.schedule([.save, .healthCheck])
     }
 
@@ -196,6 +197,7 @@ struct FailureDetector: Sendable {
         core.nodes[index].flags.insert(.failed)
         core.nodes[index].failedAt = core.now
         core.record(.failed, index)
+        core.noteChangeOfLivingMembers()
         core.schedule([.save, .healthCheck])
         if index == core.myself.replicaOf { core.schedule(.election) }
     }

@@ -97,6 +97,7 @@ enum Gossip {
             }
         }
         core.notePlacement(in: extensions, of: sender)
+        core.noteCaches(in: extensions, of: sender)
         // A heartbeat has no extensions until its sender knows that this node understands them.
         if !extensions.isEmpty, secret != core.nodes[sender].reported.internalSecret {
             core.nodes[sender].reported.internalSecret = secret

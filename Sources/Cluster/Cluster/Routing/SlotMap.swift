@@ -76,6 +76,8 @@ public final class SlotMap: Sendable {
     public let placementRule: PlacementRule?
     /// The placement by which a gateway routes. An owner places its keys by the rule of its own data.
     public let placement: Placement
+    /// The databases that all members take for caches.
+    public let cacheDatabases: DatabaseMask
     private let cachedOwnership = Mutex<SlotOwnership?>(nil)
 
     init(_ state: ClusterState) {
@@ -119,6 +121,7 @@ public final class SlotMap: Sendable {
         featureLevel = state.featureLevel
         placementRule = state.core.placementRule
         placement = state.core.placement
+        cacheDatabases = state.core.cacheDatabases
 
         var dispositions = [UInt8](repeating: Disposition.undecided.rawValue, count: slotCount)
         if state.health == .ok {
@@ -154,6 +157,7 @@ public final class SlotMap: Sendable {
         sendsScriptsAcrossShards = map.sendsScriptsAcrossShards
         featureLevel = map.featureLevel
         (placementRule, placement) = (map.placementRule, map.placement)
+        cacheDatabases = map.cacheDatabases
         owners = map.owners
         migrating = map.migrating
         importing = map.importing
@@ -181,7 +185,7 @@ public final class SlotMap: Sendable {
         memberWithoutTransactions = nil
         sendsScriptsAcrossShards = false
         featureLevel = .basic
-        (placementRule, placement) = (nil, .spread)
+        (placementRule, placement, cacheDatabases) = (nil, .spread, [])
         dispositions = (0..<slotCount).map {
             (slots.contains($0) ? Disposition.served : Disposition.undecided).rawValue
         }

@@ -185,6 +185,7 @@ public struct ClusterState: Sendable {
     private mutating func configure(_ new: ClusterConfiguration) {
         let formerIP = core.configuration.announcedIP
         if new.allNodesVote != core.configuration.allNodesVote { core.schedule(.pongBroadcast) }
+        if new.cacheDatabases != core.configuration.cacheDatabases { core.schedule([.slotMap, .pongBroadcast]) }
         if core.configuration.replicaWriteQuorum == 0 { failover.noteLackOfQuorum(at: core.now) }
         if new.announcedIP.isEmpty, !formerIP.isEmpty { membership.distrustOwnAddress() }
         let former = (node: core.nodeTimeout, lease: core.leaseTimeout)

@@ -1,5 +1,7 @@
 // The facts that a node has told about itself, beyond its address, role and slots. They are not saved.
 
+internal import ApusProtocol
+
 package struct SelfReport: Sendable {
     /// The lasting flags in the node's last header; nil before its first packet.
     var handOverFlags: HandOverFlags?
@@ -11,6 +13,8 @@ package struct SelfReport: Sendable {
     var lacksGatewayDatabases = false
     /// Nil before its first heartbeat that tells.
     var placement: PlacementReport?
+    /// The node's `cache-databases`; empty until it tells.
+    var caches: DatabaseMask = []
     /// Whether the node has keys; nil if it has not told.
     var holdsKeys: Bool?
     /// Whether the node takes part in CLUSTER EVERYWHERE; nil before its first packet.

@@ -15,6 +15,9 @@ package enum FindingKind: String, Sendable, Encodable {
     case sickDisk = "sick-disk"
     case stallingProcess = "stalling-process"
     case outOfMemory = "out-of-memory"
+    case nearlyFull = "nearly-full"
+    case fullDatabase = "full-database"
+    case nearlyFullDatabase = "nearly-full-database"
     case tooFewReplicas = "too-few-replicas"
     case loading
     case slowScript = "slow-script"
@@ -60,14 +63,19 @@ package enum FindingKind: String, Sendable, Encodable {
         case .failingDisk, .outOfMemory, .tooFewReplicas, .loading, .slowScript, .paused, .tooManyClients,
             .staleReplica, .divergedReplica, .forgottenNode, .clusterDown, .undecidedHandOver, .unreachableNode,
             .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction, .misplacedKeys,
-            .unfinishedRecovery, .superseded:
+            .unfinishedRecovery, .superseded, .fullDatabase:
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
             .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby, .sickDisk,
-            .stallingProcess:
+            .stallingProcess, .nearlyFull, .nearlyFullDatabase:
             .warning
         }
+    }
+
+    /// Whether less than a fifth of a limit is left.
+    package static func isNearlyFull(roomBytes: Int, limitBytes: Int) -> Bool {
+        limitBytes > 0 && roomBytes < limitBytes / 5
     }
 
     /// Whether so little of `maxmemory` is left that the buffers of the next clients use it up.

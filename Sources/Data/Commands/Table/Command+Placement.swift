@@ -9,6 +9,19 @@ extension Command {
             && (flags.contains(.readonly) || traits.contains(.empties))
     }
 
+    /// Whether it reads and changes nothing but keys of the selected database. For a script and for EXEC, this says
+    /// nothing about the commands that they run.
+    public var staysInDatabase: Bool {
+        guard usesData else { return !flags.contains(.write) && !traits.contains(.selectsDatabase) }
+        guard !usesOtherDatabases, !flags.contains(.pubsub), traits.isDisjoint(with: [.migratesKeys, .hasCursorAsKey])
+        else { return false }
+        switch routing {
+        case .watch, .transaction: return true
+        case .shards, .cursor: return coversDatabase && !flags.contains(.write)
+        default: return !keys.isEmpty || flags.contains(.runsScript)
+        }
+    }
+
     /// Visits the position of each key, with the database that decides its slot. That is 0 for a channel or a cursor.
     @inline(__always)
     public func forEachPlacedKey(in arguments: Arguments, selected: Int, _ visit: (Int, _ database: Int) -> Void) {

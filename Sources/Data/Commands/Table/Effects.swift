@@ -61,6 +61,11 @@ public final class Effects {
     /// remove expired or evicted data.
     public var areAtomic: Bool { effects.count > 1 && removalCount < effects.count }
 
+    /// Whether all effects only remove expired or evicted data.
+    public var areRemovals: Bool { removalCount == effects.count }
+
+    public var databases: DatabaseMask { effects.reduce([]) { $0.union(DatabaseMask($1.database)) } }
+
     public var hasChange: Bool { effects.contains { $0.isChange } }
 
     /// Whether the commands would make the same changes again, on the same data and at the same time. A key that has

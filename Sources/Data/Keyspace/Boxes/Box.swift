@@ -103,6 +103,7 @@ extension Keyspace {
     /// Stores `value` under `key`, which must not exist.
     public func make<Value>(boxing value: consuming Value, under key: Key, in database: Int) -> Box<Value> {
         let box = Box(value, census)
+        charge(database)
         _ = make(Aggregate(box, in: memory), under: key, in: database)
         return box
     }
@@ -126,6 +127,7 @@ extension Keyspace {
     /// Gives `borrower` a copy of the value of `key`, which must be boxed. The original stays here.
     public func share(_ key: Key, in database: Int, with borrower: Keyspace) {
         guard let box = find(key, in: database)?.entry.box else { return }
+        borrower.charge(database)
         _ = borrower.make(Aggregate(box.copy(), in: borrower.memory), under: key, in: database)
     }
 }

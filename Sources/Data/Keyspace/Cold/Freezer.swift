@@ -132,6 +132,7 @@ public final class Freezer {
                 continue
             }
             if slot != position.slot { (position.slot, position.cursor) = (slot, 0) }
+            keyspace.charge(position.database)
             var goesOn = true
             let table = keyspace[position.database][slot]
             table.prefetch(after: position.cursor)

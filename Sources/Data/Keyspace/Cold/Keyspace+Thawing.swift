@@ -7,7 +7,7 @@ internal import ApusProtocol
 
 /// The values that lookups have thawed in one partition.
 struct ThawedValues {
-    /// Memory: owns `cold`, which is in no table. The bytes of `key` are those of that entry.
+    /// Memory: owns `cold`, which is in no table, and loose. The bytes of `key` are those of that entry.
     fileprivate struct Value {
         let cold: Entry
         let key: Key
@@ -47,6 +47,7 @@ extension Keyspace {
         guard let cold = entry.cold else { return }
         let plain = cold.holder.read(cold.body)
         place.bucket[place.position] = makeHot(entry, cold, from: plain)
+        memory.disown(entry.usedBytes)
         let key = Key(bytes: entry.key, hash: key.hash, slot: key.slot)
         if cold.fieldExpiry != nil { didThawVolatileCollection(place.entry, cold.type, key, in: database) }
         thawed.add(ThawedValues.Value(cold: entry, key: key, database: database, plain: plain ?? []), isKept: isKept)
@@ -71,7 +72,7 @@ extension Keyspace {
             if let entry = storedEntry(of: value.key, in: value.database), !entry.isCold, !entry.isLent {
                 hotBytes += min(value.byteCount, entry.valueBytes)
             }
-            value.cold.free(to: memory)
+            memory.keepingLoose { value.cold.free(to: memory) }
         }
         thawed.kept.forEach(settle)
         thawed.passing.forEach(settle)
@@ -92,7 +93,7 @@ extension Keyspace {
             } else if !restore(value) {
                 // The space of the former value is needed for the new one.
                 let key = StoredKey(value.key, in: value.database)
-                value.cold.free(to: memory)
+                memory.keepingLoose { value.cold.free(to: memory) }
                 freezer.freezeSoon(key)
             }
         }
@@ -123,12 +124,8 @@ extension Keyspace {
             return false
         }
         replaceValue(at: place, with: cold)
-        value.cold.freeEntryOnly(to: memory)
+        memory.keepingLoose { value.cold.freeEntryOnly(to: memory) }
         return true
-    }
-
-    func storedPlace(of key: Key, in database: Int) -> Table.EntryPosition? {
-        self[database][key.slot].find(key.bytes, hash: key.hash, in: environment)
     }
 
     /// The entry becomes the owner of `cold`. This is no `KeyChange`.

@@ -20,6 +20,8 @@ struct Memory {
         var allocatorBytes = 0
         /// The part of `usedBytes` that is in pages of bucket arrays.
         var pagedBytes = 0
+        /// The part of `usedBytes` that belongs to no database (`Keyspace+Accounts`).
+        var looseBytes = 0
         var pool: RegionPool
         /// The bytes of chunks in use that were never allocated. They are assumed not to be resident.
         var freshBytes = 0
@@ -138,17 +140,39 @@ struct Memory {
         return unsafe moved
     }
 
-    /// Counts `byteCount` bytes for `other` instead of this allocator, since the partition of `other` now holds their
-    /// blocks.
+    /// Counts loose bytes for `other` instead of this allocator, since the partition of `other` now holds their blocks.
     func handOver(_ byteCount: Int, to other: Memory) {
-        unsafe parts.pointee.usedBytes -= byteCount
-        unsafe other.parts.pointee.usedBytes += byteCount
+        keepingLoose { unsafe parts.pointee.usedBytes -= byteCount }
+        other.keepingLoose { unsafe other.parts.pointee.usedBytes += byteCount }
     }
 
     /// Overwrites a freed block in debug builds, so that a use after free is noticed.
     static func poison(_ block: UnsafeMutableRawPointer, byteCount: Int) -> Bool {
         unsafe block.initializeMemory(as: UInt8.self, repeating: 0xDB, count: byteCount)
         return true
+    }
+}
+
+// MARK: - Loose blocks
+
+extension Memory {
+    /// The part of `usedBytes` that belongs to databases.
+    var ownedBytes: Int { unsafe parts.pointee.usedBytes &- parts.pointee.looseBytes }
+
+    /// Notes that blocks have left the database that pays.
+    @inline(__always)
+    func disown(_ byteCount: Int) { unsafe parts.pointee.looseBytes &+= byteCount }
+
+    /// Notes that loose blocks have joined the database that pays.
+    @inline(__always)
+    func own(_ byteCount: Int) { unsafe parts.pointee.looseBytes &-= byteCount }
+
+    /// Runs `body`, which allocates and frees only loose blocks. It must not look a key up.
+    @inline(__always)
+    func keepingLoose<Result, Failure>(_ body: () throws(Failure) -> Result) throws(Failure) -> Result {
+        let owned = ownedBytes
+        defer { disown(ownedBytes &- owned) }
+        return try body()
     }
 }
 

@@ -55,7 +55,7 @@ public class GradualCopy: @unchecked Sendable {
     /// Copies the next parts, until `budget` is spent. Returns whether all parts are copied.
     func copyParts(budget: inout Int) -> Bool { preconditionFailure("each structure has its own subclass") }
 
-    /// The bytes of partition memory that are kept for this copy, mainly removed parts.
+    /// The bytes of partition memory that are kept for this copy, mainly removed parts. They are loose.
     var keptBytes: Int { 0 }
 
     /// Frees removed parts that were kept for this copy.
@@ -80,7 +80,7 @@ public class GradualCopy: @unchecked Sendable {
     /// Copies the next parts, until `budget` is spent. Returns whether the copy is complete. If so, `end` has been
     /// called.
     fileprivate func advance(budget: inout Int) -> Bool {
-        guard copyParts(budget: &budget) else { return false }
+        guard memory.keepingLoose({ copyParts(budget: &budget) }) else { return false }
         passOn()
         end()
         return true
@@ -88,14 +88,14 @@ public class GradualCopy: @unchecked Sendable {
 
     /// Ends the copy, whether or not it is complete. A removed value is freed, or passed to the lazy free list.
     public func end() {
-        freeKeptParts()
+        memory.keepingLoose(freeKeptParts)
         detach()
         guard isOwner else { return }
         isOwner = false
         keyspace.removedCopies.removeAll { $0 === self }
         switch payload {
         case .aggregate(let aggregate): keyspace.lazyFreeList.freeLater(aggregate)
-        case .outside(let block): block.free(to: memory)
+        case .outside(let block): memory.keepingLoose { block.free(to: memory) }
         case .integer, .short, .cold: break
         }
     }
@@ -115,6 +115,7 @@ public class GradualCopy: @unchecked Sendable {
             return false
         }
         isOwner = true
+        memory.disown(payload.outsideUsedBytes)
         keyspace.removedCopies.append(self)
         return true
     }

@@ -62,6 +62,7 @@ final class ListCopy: GradualCopy, @unchecked Sendable {
         guard node.copyNumber != 0 else { return false }
         removed.append(node)
         removedBytes += node.usedBytes
+        memory.disown(node.usedBytes)
         return true
     }
 

@@ -90,6 +90,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
         guard block.copyNumber != 0 else { return false }
         removedBlocks.append(block)
         removedBytes += block.pack.usedBytes
+        memory.disown(block.pack.usedBytes)
         return true
     }
 
@@ -119,7 +120,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
     fileprivate func preserve(_ id: StreamID, of group: StreamGroup) {
         guard let index = index(of: group), walks[index].needs(id) else { return }
         if let entry = group.pendingEntry(id) { copy(entry, of: index) }
-        walks[index].skipped.insert(id, at: IDOrder.Bound(before: id), memory: memory)
+        memory.keepingLoose { walks[index].skipped.insert(id, at: IDOrder.Bound(before: id), memory: memory) }
     }
 
     /// The index of the walk through `group`. Nil if the walk is complete or the group is newer than the snapshot.
@@ -133,6 +134,7 @@ final class StreamCopy: GradualCopy, @unchecked Sendable {
         guard index(of: group) != nil else { return false }
         removedGroups.append(group)
         removedBytes += group.usedBytes
+        memory.disown(group.usedBytes)
         return true
     }
 

@@ -78,9 +78,7 @@ public final class Drafts: @unchecked Sendable {
         drafts[stored]?.value = .absent
         switch draft?.value {
         case nil, .absent: break
-        case .whole(let entry):
-            keyspace.undoBytes -= entry.usedBytes
-            keyspace.insert(entry, as: stored)
+        case .whole(let entry): keyspace.insert(kept: entry, as: stored)
         case .changed(let redo, let expiry):
             let origin = redo.origin
             guard origin.withKey({ place($0, in: origin.database, under: log, prepare: prepare) }),
@@ -148,7 +146,7 @@ public final class Drafts: @unchecked Sendable {
         switch draft.value {
         case .absent: break
         case .whole(let entry):
-            draft.keyspace.undoBytes += entry.usedBytes
+            draft.keyspace.keep(entry, of: key.database)
             // The copy of a boxed value shares its memory.
             draft.growth = entry.type == .boxed ? 0 : max(0, entry.usedBytes - (committed?.usedBytes ?? 0))
         case .changed(let journal, _): draft.growth = journal.byteCount
@@ -174,9 +172,7 @@ public final class Drafts: @unchecked Sendable {
     }
 
     private static func free(_ draft: Draft) {
-        guard case .whole(let entry) = draft.value else { return }
-        draft.keyspace.undoBytes -= entry.usedBytes
-        draft.keyspace.free(entry, lazily: true)
+        if case .whole(let entry) = draft.value { draft.keyspace.free(kept: entry) }
     }
 
     // MARK: Listing keys while no draft is in place

@@ -74,11 +74,13 @@ final class Journal {
     func setValueAside(in keyspace: Keyspace, freesLazily: Bool) {
         assert(holder == nil, "a value that is set aside has no key to lose")
         holder = (keyspace, freesLazily)
+        keyspace.memory.disown(payload.outsideUsedBytes)
     }
 
     func freeValueIfSetAside() {
         guard let (keyspace, freesLazily) = holder.take() else { return }
         let entry = origin.withKey { Entry.make($0.bytes, expiry: nil, payload: payload, memory: keyspace.memory) }
+        keyspace.memory.own(payload.outsideUsedBytes)
         keyspace.free(entry, lazily: freesLazily)
     }
 
@@ -105,7 +107,10 @@ final class Journal {
     ) {
         guard let former = holder.take()?.keyspace else { preconditionFailure("an unprotected key has the value") }
         assert(keyspace.storedEntry(of: key) == nil, "a key would have two entries")
-        if former !== keyspace { former.memory.handOver(payload.outsideUsedBytes, to: keyspace.memory) }
+        let byteCount = payload.outsideUsedBytes
+        former.memory.handOver(byteCount, to: keyspace.memory)
+        keyspace.charge(key.database)
+        keyspace.memory.own(byteCount)
         payload.didMove(to: keyspace, slot: key.slot)
         let entry = key.withKey { Entry.make($0.bytes, expiry: expiry, payload: payload, memory: keyspace.memory) }
         entry.evictionBits = evictionBits

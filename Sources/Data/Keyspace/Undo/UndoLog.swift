@@ -80,9 +80,7 @@ public final class UndoLog {
         for original in originals {
             switch original.value {
             case .absent: break
-            case .whole(let entry):
-                original.keyspace.undoBytes -= entry.usedBytes
-                original.keyspace.free(entry, lazily: true)
+            case .whole(let entry): original.keyspace.free(kept: entry)
             case .journaled(let journal): journal.freeValueIfSetAside()
             }
         }
@@ -122,9 +120,7 @@ public final class UndoLog {
             let (key, keyspace) = (original.key, original.keyspace)
             switch original.value {
             case .absent: break
-            case .whole(let entry):
-                keyspace.undoBytes -= entry.usedBytes
-                keyspace.insert(entry, as: key)
+            case .whole(let entry): keyspace.insert(kept: entry, as: key)
             case .journaled(let journal): journal.undo(in: keyspace, recordingRedo: recordingRedo)
             }
         }
@@ -152,7 +148,7 @@ public final class UndoLog {
         keyspace.undoLog = self
         switch value {
         case .absent: break
-        case .whole(let entry): keyspace.undoBytes += entry.usedBytes
+        case .whole(let entry): keyspace.keep(entry, of: key.database)
         case .journaled(let journal):
             assert(journals[journal.address] == nil, "a value has one journal")
             journals[journal.address] = journal
@@ -167,6 +163,7 @@ public final class UndoLog {
         for original in originals {
             let entry = original.keyspace.storedEntry(of: original.key)
             guard let entry, entry.encoding == .quicklist, journal(of: entry)?.mayShrink == true else { continue }
+            original.keyspace.charge(original.key.database)
             ListValue(entry: entry, keyspace: original.keyspace).convertToListpackIfSmall()
         }
     }
@@ -189,11 +186,36 @@ extension Keyspace {
 
     /// Removes the entry of a key, even if it has expired. The caller then owns it.
     func takeOut(_ key: StoredKey) -> Entry? {
-        let place = key.withKey { self[key.database][key.slot].find($0.bytes, hash: $0.hash, in: environment) }
+        let place = key.withKey { storedPlace(of: $0, in: key.database) }
         return place.map { takeOut($0, slot: key.slot, in: key.database) }
     }
 
     func insert(_ entry: Entry, as key: StoredKey) { key.withKey { insert(entry, $0, in: key.database) } }
+
+    /// Counts an entry that is in no table as a copy for undo. `database` must have paid for it.
+    func keep(_ entry: Entry, of database: Int) {
+        let byteCount = entry.usedBytes
+        charge(database)
+        memory.disown(byteCount)
+        undoBytes += byteCount
+    }
+
+    func insert(kept entry: Entry, as key: StoredKey) {
+        charge(key.database)
+        stopKeeping(entry)
+        insert(entry, as: key)
+    }
+
+    func free(kept entry: Entry) {
+        stopKeeping(entry)
+        free(entry, lazily: true)
+    }
+
+    private func stopKeeping(_ entry: Entry) {
+        let byteCount = entry.usedBytes
+        memory.own(byteCount)
+        undoBytes -= byteCount
+    }
 
     fileprivate func copy(of entry: Entry) -> Entry {
         let copy = Entry.make(

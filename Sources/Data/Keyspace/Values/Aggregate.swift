@@ -156,7 +156,8 @@ public protocol AggregateValue {
 extension Keyspace {
     /// Stores an aggregate without elements under `key`, which must not exist.
     public func make<Value: AggregateValue>(_: Value.Type, under key: Key, in database: Int) -> Value {
-        Value(entry: make(Value.makeEmpty(in: self), under: key, in: database), keyspace: self)
+        charge(database)
+        return Value(entry: make(Value.makeEmpty(in: self), under: key, in: database), keyspace: self)
     }
 
     @inline(__always)

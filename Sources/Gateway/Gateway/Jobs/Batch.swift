@@ -5,7 +5,8 @@
 // - With `gateway-consistency strict`, a command waits for all earlier ones, unless they have gone the same way.
 //   Reads that follow each other leave together, as a `ReadRound`.
 // - A write waits for earlier reads of its slot. Those may have to be repeated, and must not see the write then.
-//   In a single-shard database it does not wait, and a lost read before a write fails with that write.
+//   In a cache and in a single-shard database it does not wait, and a lost read before a write fails with that write.
+// - In a cache, a part fails at once if its shard is down, and the others go on.
 // - After a redirect, a lost stream or a new slot map, the batch sends one part at a time. Before that, all parts of a
 //   slot use one stream, whose remote session drops everything after a redirect. So no part overtakes one with the same
 //   key. In a single-shard database, the rest travels together again once the owner has answered, in growing windows.
@@ -187,8 +188,15 @@ final class Batch: GatewayJob {
             if part.keys.count > 1, !part.isPiece, !client.gateway.topology.areOnOneShard(plan.slots(of: part)) {
                 break
             }
-            guard let stream = map.owner(of: part.slot).flatMap(client.stream), requiredStream ?? stream === stream
-            else { break }
+            guard let stream = map.owner(of: part.slot).flatMap(client.stream) else {
+                guard plan.failsFast(part), requiredStream == nil,
+                    let owner = map.owner(of: part.slot).flatMap(map.member),
+                    case let link = client.gateway.link(to: owner), link.isDown
+                else { break }
+                giveUp(.shardIsDown(reason: link.problem))
+                continue
+            }
+            guard requiredStream ?? stream === stream else { break }
             let lane = lane(of: stream)
             guard inFlight.admits(part, plan, lane: lane, isStrict: isStrict) else { return }
             send(on: lane, RemoteOptions(), client)
@@ -229,7 +237,7 @@ final class Batch: GatewayJob {
                 guard runAcrossShards(client, early) else { return }
                 continue
             }
-            switch retries?.nextAction(for: plan.parts[index].slot, client) {
+            switch retries?.nextAction(for: plan.parts[index].slot, client, failsFast: plan.failsFast(part)) {
             case .send(let member, let options):
                 guard let stream = client.stream(to: member.index) else {
                     preconditionFailure("the link is not open")
@@ -304,7 +312,7 @@ final class Batch: GatewayJob {
         plan.parts[nextPart].next = -1
         stream.queue(plan.bytes(of: part))
         if part.writes { client.noteWrite(on: stream.node) }
-        inFlight.add(part, runsScript: plan.runsScript(part), keys: plan.keys, lane: lane)
+        inFlight.add(part, isBarrier: plan.isBarrier(part), keys: plan.keys, lane: lane)
         nextPart += 1
     }
 
@@ -362,7 +370,9 @@ final class Batch: GatewayJob {
 
     private func collect(from lane: Int, _ client: Forwarder) {
         let (stream, gateway) = (lanes[lane].stream, client.gateway)
-        if stream.link.isSilent {
+        if stream.link.isSilent, stream.link.isDown, plan.failsFast(plan.parts[lanes[lane].first]) {
+            stream.abandon(because: stream.link.problem)
+        } else if stream.link.isSilent {
             stream.abandonIfUnresponsive(
                 slot: plan.parts[lanes[lane].first].slot,
                 retries ?? Retries(at: progressTime),
@@ -426,6 +436,10 @@ final class Batch: GatewayJob {
             isUndone = redirect.kind == .otherShards
         }
         while lanes[lane].first >= 0 { takeBackFirst(of: lane) }
+        if redirect.isOutage, lanes[lane].stream.link.noteOutage(), plan.failsFast(part) {
+            fail(index, .shardIsDown(reason: redirect.text))
+            retries?.skipRequest()
+        }
         guard redirect.kind == .missingScript else { return }
         let owned = plan.arguments(of: part)
         let source = withExtendedLifetime(owned) { gateway.executor.core.scripts.source(ofScript: owned.arguments[1]) }
@@ -437,11 +451,11 @@ final class Batch: GatewayJob {
     }
 
     private func recover(from ending: CloseReason, on lane: Int, _ gateway: Gateway) {
-        let lastWrite = plan.leavesWhole ? plan.parts[...lanes[lane].last].lastIndex(where: \.writes) ?? -1 : -1
+        let lastWrite = plan.overtakesReads ? plan.parts[...lanes[lane].last].lastIndex(where: \.writes) ?? -1 : -1
         while case let index = lanes[lane].first, index >= 0 {
             switch ending {
             case .lost(let reason) where !plan.parts[index].writes && index < lastWrite:
-                fail(index, .unavailable(reason: reason))
+                fail(index, plan.isCache ? .shardIsDown(reason: reason) : .unavailable(reason: reason))
             case .lost(let reason) where !plan.parts[index].writes:
                 if takeBackFirst(of: lane) { retries?.note(reason, gateway) }
                 continue

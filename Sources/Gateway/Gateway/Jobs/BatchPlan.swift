@@ -55,6 +55,8 @@ struct BatchPlan {
     var isStrict = true
     /// The selected database.
     var database = 0
+    /// Whether the selected database is a cache, and no MULTI of the batch leaves it.
+    var isCache = false
     var placement = Placement.spread
     /// Whether that is a single-shard database, so that no command waits for an earlier one.
     var leavesWhole = false
@@ -71,12 +73,24 @@ struct BatchPlan {
 
     func bytes(of part: Part) -> Bytes { requests.unsent[part.request] }
     func slots(of part: Part) -> some Collection<Int> { keys[part.keys].lazy.map(\.slot) }
-    func runsScript(_ part: Part) -> Bool { operations[part.operation].command.flags.contains(.runsScript) }
     func hasOneSlot(_ part: Part) -> Bool { part.keys.isEmpty || slots(of: part).allSatisfy { $0 == part.slot } }
 
     func part(_ index: Int, hasSlot isChosen: (Int) -> Bool) -> Bool {
         isChosen(parts[index].slot) || slots(of: parts[index]).contains(where: isChosen)
     }
+
+    /// Whether a write may leave before the earlier reads of its slot are answered. A lost read then cannot be repeated.
+    var overtakesReads: Bool { leavesWhole || isCache && !isStrict }
+
+    /// Whether a part keeps its place among all others even without the strict order, because it may use any key or
+    /// another database.
+    func isBarrier(_ part: Part) -> Bool {
+        let command = operations[part.operation].command
+        return command.flags.contains(.runsScript) || isCache && !command.staysInDatabase
+    }
+
+    /// Whether a part gets an error at once if its shard is down.
+    func failsFast(_ part: Part) -> Bool { isCache && operations[part.operation].command.staysInDatabase }
 
     func isStrictRead(_ index: Int) -> Bool { operations[parts[index].operation].isStrictRead }
 
@@ -162,6 +176,7 @@ struct BatchPlan {
 
     /// Adds a MULTI whose client waits for the replies of all its requests.
     mutating func add(_ transaction: Transaction, _ bytes: Bytes, in slot: Int) {
+        isCache = isCache && transaction.staysInDatabase
         transactions[operations.count] = QueuedTransaction(transaction)
         let writes = transaction.queued.contains { $0.command.mayChangeAnything }
         add(bytes, count: transaction.queued.count + 2, as: TransactionCommands.exec, slots: [slot], writes: writes)

@@ -87,7 +87,7 @@ final class BlockingJob: GatewayJob {
         retries = Retries(at: client.gateway.now)
         regroup(client)
         // A transaction has a probe of its own.
-        if groups.count > 1, client.gateway.settings.consistency == .strict || hasLimits, streamRead?.isDue != true {
+        if groups.count > 1, !client.isPerKey || hasLimits, streamRead?.isDue != true {
             probe = command.groupProbe(for: request.arguments)
         }
         if command.routing == .allReady, streamRead == nil, client.gateway.topology.map.supports(.streamPeeks) {
@@ -184,7 +184,7 @@ final class BlockingJob: GatewayJob {
         }
         groups += done
         if command.routing == .allReady, groups.count > 1, streamRead == nil, replies.isEmpty,
-            client.gateway.settings.consistency == .strict || hasLimits, topology.map.supports(.streamPeeks)
+            !client.isPerKey || hasLimits, topology.map.supports(.streamPeeks)
         {
             streamRead = AtomicStreamRead(command, words, layout, expectsEntries: !client.isIdleConsumer)
         }

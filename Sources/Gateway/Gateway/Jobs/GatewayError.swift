@@ -11,6 +11,8 @@ enum GatewayError {
     case timeout(reason: String)
     /// Waiting for the owner is useless. The command has not run.
     case unavailable(reason: String)
+    /// A command of a cache does not wait for a failover. It has not run.
+    case shardIsDown(reason: String)
     case unknownOutcome(reason: String)
     /// The error of an owner.
     case passed(String)
@@ -22,7 +24,7 @@ enum GatewayError {
     var text: String {
         switch self {
         case .timeout(let reason): TransactionTable.timeoutText + reason
-        case .unavailable(let reason): "CLUSTERDOWN The command has not run: \(reason)"
+        case .unavailable(let reason), .shardIsDown(let reason): "CLUSTERDOWN The command has not run: \(reason)"
         case .unknownOutcome(let reason):
             "ERR The outcome of the write is unknown. It may or may not have been applied: \(reason)"
         case .passed(let text), .unsupported(let text): text
@@ -52,6 +54,9 @@ extension Gateway {
         case .timeout(let reason), .unavailable(let reason):
             guard !isPartial else { return text(of: .unknownOutcome(reason: reason)) }
             counters.timeoutCount += 1
+        case .shardIsDown(let reason):
+            counters.downShardCount += 1
+            if isPartial { return GatewayError.unknownOutcome(reason: reason).text }
         case .unknownOutcome: counters.unknownOutcomeCount += 1
         case .passed, .replied: if isPartial { return error.text + Self.partialRemark }
         }

@@ -9,8 +9,8 @@ struct InFlight {
     /// A bit for the slot of each read. Slots share bits, which can only make a write wait needlessly.
     private var readSlots = SIMD16<UInt64>.zero
     private var hasReads = false
-    /// A script may use any key, so it keeps its place even with `per-key`.
-    private var hasScript = false
+    /// See `BatchPlan.isBarrier`.
+    private var hasBarrier = false
 
     var isEmpty: Bool { count == 0 }
 
@@ -18,16 +18,16 @@ struct InFlight {
     func admits(_ part: BatchPlan.Part, _ plan: BatchPlan, lane: Int, isStrict: Bool) -> Bool {
         guard count > 0 else { return true }
         if isStrict, commonOperation != part.operation, commonLane != lane || part.isPiece { return false }
-        if !isStrict, commonLane != lane, hasScript || plan.runsScript(part) { return false }
-        guard part.writes, hasReads, !plan.leavesWhole else { return true }
+        if !isStrict, commonLane != lane, hasBarrier || plan.isBarrier(part) { return false }
+        guard part.writes, hasReads, !plan.overtakesReads else { return true }
         return !isRead(part.slot) && (part.keys.count <= 1 || !plan.slots(of: part).contains(where: isRead))
     }
 
     /// - Parameter keys: those of the plan. The whole plan would be copied for the call.
     @inline(__always)
-    mutating func add(_ part: BatchPlan.Part, runsScript: Bool, keys: [BatchPlan.Key], lane: Int) {
+    mutating func add(_ part: BatchPlan.Part, isBarrier: Bool, keys: [BatchPlan.Key], lane: Int) {
         if count == 0 {
-            hasScript = false
+            hasBarrier = false
             commonLane = lane
             commonOperation = part.operation
             if exchange(&hasReads, with: false) { readSlots = .zero }
@@ -35,7 +35,7 @@ struct InFlight {
         if commonLane != lane { commonLane = nil }
         if commonOperation != part.operation { commonOperation = nil }
         count += 1
-        if runsScript { hasScript = true }
+        if isBarrier { hasBarrier = true }
         guard !part.writes else { return }
         noteRead(part.slot)
         for index in part.keys { noteRead(keys[index].slot) }

@@ -54,7 +54,9 @@ struct Retries {
     }
 
     /// Decides on a request for the owner of `slot`.
-    mutating func nextAction(for slot: Int, _ client: Forwarder) -> Action {
+    ///
+    /// - Parameter failsFast: whether the request does not wait for a shard that is down.
+    mutating func nextAction(for slot: Int, _ client: Forwarder, failsFast: Bool = false) -> Action {
         let gateway = client.gateway
         guard gateway.now >= nextTime else { return wait(client) }
         let map = gateway.topology.map
@@ -68,6 +70,7 @@ struct Retries {
             return .send(to: member, RemoteOptions(isAsking: hinted != nil && hint?.isAsking == true))
         }
         guard !link.isRefused else { return .giveUp(.unavailable(reason: link.problem)) }
+        if failsFast, hinted == nil, link.isDown { return .giveUp(.shardIsDown(reason: link.problem)) }
         // A link that is being opened needs only a moment.
         let keptHint = link.hasFailed || link.isSilent ? nil : hint
         pause(because: link.problem, at: gateway.now)

@@ -82,6 +82,7 @@ final class TransactionJob: GatewayJob {
         let requests = ReplyBuffer(capacity: 256)
         self.transaction = transaction
         batch = client.gateway.takeBatch(in: client.session.database)
+        batch.plan.isCache = batch.plan.isCache && transaction.staysInDatabase
         batch.requiredStream = client.watches.streams.first?.value
         requests.append("*1\r\n$5\r\nMULTI\r\n")
         for (index, queued) in transaction.queued.enumerated() {

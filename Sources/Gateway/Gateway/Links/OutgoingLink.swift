@@ -19,6 +19,8 @@ final class OutgoingLink {
 
     /// A link that has been quiet for so long gets a ping. If that has no answer for as long again, the link is silent.
     private static let quietMilliseconds: Int64 = 500
+    /// A node counts as down when it has been silent, or has refused its slots, for so long.
+    private static let downMilliseconds: Int64 = 1000
     private static let longestPingPause: Int64 = 1000
     private static let idlePingPause: Int64 = 10_000
     private static let openingMilliseconds: Int64 = 5000
@@ -67,6 +69,8 @@ final class OutgoingLink {
     /// When a signature was last wrong.
     private var damagedAt: Int64?
     private var nextPingTime: Int64 = 0
+    /// The times of the first and the last of the node's recent answers that it cannot serve its slots.
+    private var outage: ClosedRange<Int64>?
 
     /// - Parameter own: the end of a link without a socket, if `node` is this one.
     init(to node: NodeID, token: Poller.Token, own: Multiplexer? = nil, _ gateway: Gateway) {
@@ -104,11 +108,24 @@ final class OutgoingLink {
     var openingMilliseconds: Int64? { if case .opening(_, let since) = state { gateway.now - since } else { nil } }
     /// Whether it is being opened without an earlier failure, for less time than makes an open link silent.
     var isConnecting: Bool { !hasFailed && openingMilliseconds ?? .max < 2 * Self.quietMilliseconds }
+    /// Whether the node is known not to answer. A lost connection is no proof until the next attempt has failed, too.
+    var isDown: Bool {
+        guard !isOpen else { return isSilent && gateway.now - (pingedAt ?? gateway.now) >= Self.downMilliseconds }
+        return hasTimedOut || hasFailed && failureCount >= 2
+    }
     /// Whether waiting for the link is useless.
     var isRefused: Bool { refusalCount >= Self.refusalLimit }
     /// Why the link takes no requests, or has ended.
     var problem: String {
         "the node at bus address \(address.description) cannot be used: \(isSilent ? Self.silence : failure)"
+    }
+
+    /// Notes that the node cannot serve its slots. Returns whether that has lasted longer than a planned failover does.
+    func noteOutage() -> Bool {
+        let now = gateway.now
+        let start = outage.flatMap { now - $0.upperBound <= 2 * Self.downMilliseconds ? $0.lowerBound : nil } ?? now
+        outage = min(start, now)...now
+        return now - start >= Self.downMilliseconds
     }
 
     // MARK: Streams

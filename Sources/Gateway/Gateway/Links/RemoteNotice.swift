@@ -41,6 +41,13 @@ struct Redirect: Equatable {
         self.text = text
     }
 
+    /// Whether the node cannot serve the slot, and no planned step of the cluster is the reason.
+    var isOutage: Bool {
+        kind == .unavailable && text == Self.downText || kind == .refused && ErrorKind(text) == .loading
+    }
+
+    private static let downText = "the cluster is down"
+
     /// Returns nil for a refusal that will not pass.
     init?(_ refusal: CommandRefusal) {
         guard refusal.willPass else { return nil }
@@ -55,7 +62,7 @@ struct Redirect: Equatable {
             case .tryAgain: Redirect(.splitSlot, slot: slot)
             case .handOver: Redirect(.unavailable, slot: slot, "its slot is being handed over")
             case .unassigned: Redirect(.unavailable, slot: slot, "no node serves slot \(slot)")
-            case .here, .down, .downForWrites, .readOnly: Redirect(.unavailable, slot: slot, "the cluster is down")
+            case .here, .down, .downForWrites, .readOnly: Redirect(.unavailable, slot: slot, Self.downText)
             }
     }
 }

@@ -22,7 +22,7 @@ struct ClientFacts: PlanningFacts {
     var hasSeveralShards: Bool { client.gateway.topology.shards.count > 1 }
     var database: Int { client.session.database }
     var databaseCount: Int { client.gateway.executor.databaseCount(for: client.session) }
-    var isPerKey: Bool { client.gateway.settings.consistency == .perKey }
+    var isPerKey: Bool { client.isPerKey }
     var showsCluster: Bool { client.gateway.showsCluster }
     var transaction: Transaction? { client.session.transaction }
     var watchedSlots: [Int] { client.watchesElsewhere ? Array(client.watches.streams.keys) : [] }

@@ -16,7 +16,7 @@ protocol PlanningFacts {
     /// The selected one. In a MULTI, that is the one before it.
     var database: Int { get }
     var databaseCount: Int { get }
-    /// Whether `gateway-consistency` is `per-key`.
+    /// Whether commands keep their order only on each key, as in a cache and with `gateway-consistency per-key`.
     var isPerKey: Bool { get }
     /// Whether commands about the server cover all members.
     var showsCluster: Bool { get }

@@ -33,7 +33,7 @@ struct RunFinder {
         gateway = client.gateway
         shard = ShardAccess(gateway.executor)
         // A run that gives up on a shard ends the remote session there, and with it the watches.
-        guard gateway.settings.runs != .never, gateway.settings.consistency == .strict, !client.watchesElsewhere,
+        guard gateway.settings.runs != .never, !client.isPerKey, !client.watchesElsewhere,
             gateway.topology.map.supports(.pipelineRuns), shard.mayForward(for: client.session)
         else { return nil }
         if gateway.settings.runs == .always {

@@ -33,6 +33,8 @@ struct RetryHints {
     var stepTimeoutMilliseconds = 1000
     /// Whether a script has met a full shard.
     var isOutOfMemory = false
+    /// The full databases that a script has met.
+    var fullDatabases: [DatabaseLimit] = []
     var readTrial = ReadTrial.impossible
 }
 
@@ -125,6 +127,8 @@ struct RetryPolicy {
             }
             for key in keys { hints.departures[key] = target }
         case .outOfMemory: hints.isOutOfMemory = true
+        case .fullDatabase(let database, let limit):
+            hints.fullDatabases.append(DatabaseLimit(database: database, byteCount: limit))
         case .tooLarge: return .end(context.copyLimitOutcome(suitsHashTags: suitsHashTags))
         case .brokenWatch: return .end(.brokenWatch)
         case .refused(let error): return .end(.refused(error))

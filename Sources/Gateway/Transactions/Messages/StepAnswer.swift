@@ -26,9 +26,11 @@ public enum StepAnswer: Sendable {
     case later(String, isError: Bool)
     /// The error for the client.
     case refused(String)
-    // Only a `TentativeStep` gets the next two.
+    // Only a `TentativeStep` gets the next three.
     case ran(CallResult)
     case outOfMemory
+    /// It needs `ClusterFeature.databaseLimits`.
+    case fullDatabase(Int, limit: Int)
     /// The vote on a run; nil if the shard has taken all its commands.
     case prepared(upTo: RunCut?)
 
@@ -76,6 +78,7 @@ extension StepAnswer: WireValue {
         case 12: self = .outOfMemory
         case 13: self = .prepared(upTo: try reader.optional())
         case 14: self = .committedEarly
+        case 15: self = try .fullDatabase(reader.number(), limit: reader.number())
         default: throw MalformedMessage()
         }
     }
@@ -103,6 +106,10 @@ extension StepAnswer: WireValue {
         case .ran(let result): writer.variant(11, result)
         case .outOfMemory: writer.number(12)
         case .committedEarly: writer.number(14)
+        case .fullDatabase(let database, let limit):
+            writer.number(15)
+            writer.number(database)
+            writer.number(limit)
         case .prepared(let cut):
             writer.number(13)
             writer.optional(cut)

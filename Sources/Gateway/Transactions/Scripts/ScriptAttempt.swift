@@ -14,6 +14,7 @@ final class ScriptAttempt: Attempt {
 
     /// Whether an earlier attempt has met a full shard.
     let isOutOfMemory: Bool
+    let fullDatabases: [DatabaseLimit]
     private let state: ScriptState
     private let task: ScriptTask
     private let channel: StepChannel
@@ -42,6 +43,7 @@ final class ScriptAttempt: Attempt {
         self.state = state
         task = ScriptTask(fiber, state, policy, transport)
         isOutOfMemory = policy.hints.isOutOfMemory
+        fullDatabases = policy.hints.fullDatabases
         state.plan.adopt(policy.hints, transport.topology.placement, patienceMilliseconds: context.patienceMilliseconds)
         channel = StepChannel(context.nextID(), transport, task, time: state.shard.unixMicroseconds)
         dispatcher = CallDispatcher(
@@ -102,6 +104,8 @@ final class ScriptAttempt: Attempt {
             var failure = error
             if case .answer(.outOfMemory, _) = error, state.needsMemory {
                 failure = .final(.refused(CommandRefusal.outOfMemory.text))
+            } else if case .answer(.fullDatabase(let database, let limit), _) = error, state.needsMemory {
+                failure = .final(.refused(DatabaseLimit(database: database, byteCount: limit).refusal.text))
             }
             // From its start on, the commit frees the keys.
             guard commit == nil else { throw failure }
@@ -226,7 +230,7 @@ final class ScriptAttempt: Attempt {
     private func perform(_ call: ScriptCall, _ output: ReplyBuffer) throws(AttemptFailure) {
         var call = call
         call.needsMemory =
-            !isOutOfMemory
+            !isOutOfMemory && !fullDatabases.contains { $0.database == call.statement.database }
             && (call.needsMemory || state.needsMemory && call.statement.command.flags.contains(.write))
         let (mark, traits) = (output.mark, call.statement.command.traits)
         usesClock = usesClock || traits.contains(.usesClock) || call.statement.command.group == .stream

@@ -60,6 +60,9 @@ extension Participant {
         // The next attempt has a time after the pause.
         if hasMetPause, work.statements.contains(where: { $0.command.traits.contains(.usesClock) }) { return .unknown }
         if call.options.contains(.needsMemory), shard.isOutOfMemory { return .outOfMemory }
+        if call.options.contains(.needsMemory), let full = shard.fullDatabase(among: work.statements, for: session) {
+            return map.supports(.databaseLimits) ? .fullDatabase(full.database, limit: full.byteCount) : .outOfMemory
+        }
         try checkCursor(of: work, by: map)
         try checkWatches(of: call.subtransaction)
         try hold(work, for: open, step, under: map, waits: call.options.contains(.waits))

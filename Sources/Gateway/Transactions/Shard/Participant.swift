@@ -230,7 +230,7 @@ extension StepAnswer {
     fileprivate var dependsOnData: Bool {
         switch self {
         // The vote that follows a call waits in its place.
-        case .term, .conflict, .later, .refused, .ran, .outOfMemory: false
+        case .term, .conflict, .later, .refused, .ran, .outOfMemory, .fullDatabase: false
         // The answer to `confirm` waits in its place.
         case .committedEarly: false
         default: true

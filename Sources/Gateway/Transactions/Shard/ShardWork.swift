@@ -15,6 +15,7 @@ struct ShardWork {
     private let remoteStatements: [Statement]
     /// Those of all commands together.
     private(set) var flags: CommandFlags = []
+    private var isTentative = false
 
     /// - Parameter isHome: whether the transfers are the keys of other shards.
     init(
@@ -63,6 +64,7 @@ struct ShardWork {
         for slot in sourceSlots { partitions.insert(shard.partitions.partition(ofSlot: slot)) }
         // The entry node applies the rule on memory, which depends on the earlier calls.
         flags.remove(.denyoom)
+        isTentative = true
     }
 
     /// Creates work without commands.
@@ -76,7 +78,13 @@ struct ShardWork {
     ///
     /// - Parameter added: the flags that the whole transaction adds to those of these commands.
     func part(adding added: CommandFlags) -> TransactionPart {
-        TransactionPart(statements, remote: remoteStatements, keys: keys, flags: flags.union(added))
+        TransactionPart(
+            statements,
+            remote: remoteStatements,
+            keys: keys,
+            flags: flags.union(added),
+            isTentative: isTentative
+        )
     }
 
     private mutating func add(_ statement: Statement, except foreign: Set<KeyName>, _ shard: ShardAccess) {

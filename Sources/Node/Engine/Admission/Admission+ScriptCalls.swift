@@ -18,7 +18,8 @@ extension Admission {
         // A script that has begun to write is not stopped, which would leave it half done.
         guard flags.contains(.write), !script.hasWritten else { return nil }
         guard runsHere,
-            let refusal = executor.frame.limits.map(\.refusal) ?? executor.adopted.refusalOfWrites(for: work.session)
+            let refusal = executor.frame.limits.map(\.refusal)
+                ?? executor.adopted.refusalOfWrites(for: work.session, isInCache: executor.isInCache(work))
         else { return memoryRefusal(of: work) }
         executor.frame.limits?.hasRefused = true
         return refusal

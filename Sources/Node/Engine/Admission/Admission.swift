@@ -56,7 +56,12 @@ struct Admission {
         guard !executor.obstacles.isEmpty || work.session.obstacles.contains(.onlySubscribes) else {
             return verdictOnColdValues(of: work)
         }
-        let verdict = executor.adopted.verdict(on: work, at: executor.now, followsRedis70: executor.followsRedis70)
+        let verdict = executor.adopted.verdict(
+            on: work,
+            at: executor.now,
+            followsRedis70: executor.followsRedis70,
+            isInCache: executor.isInCache(work)
+        )
         guard case .run = verdict else { return verdict }
         let coldVerdict = verdictOnColdValues(of: work)
         guard case .run = coldVerdict else { return coldVerdict }
@@ -151,7 +156,9 @@ struct Admission {
 
     @inline(__always)
     func memoryRefusal(of work: WorkUnit) -> CommandRefusal? {
-        guard work.isOutOfMemory, work.flags.contains(.denyoom) else { return nil }
+        guard work.isOutOfMemory, work.flags.contains(.denyoom) else {
+            return work.fullDatabases.isEmpty ? nil : executor.databaseLimiter.limit(against: work)?.refusal
+        }
         return work.session.isApplier && executor.settings.replicaIgnoresLimit ? nil : .outOfMemory
     }
 

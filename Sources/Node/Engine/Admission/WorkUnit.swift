@@ -19,6 +19,8 @@ package struct WorkUnit {
     package let session: Session
     /// Whether no memory could be reclaimed for it.
     var isOutOfMemory = false
+    /// The limits of the databases that take no further data from it.
+    var fullDatabases: [DatabaseLimit] = []
 
     init(_ kind: Kind, _ command: Command, of session: Session) {
         self.kind = kind
@@ -115,8 +117,17 @@ package final class TransactionPart {
     /// All keys of this node that the transaction uses.
     let keys: [KeyName]
     let flags: CommandFlags
+    /// Whether the statements are calls of a script across shards, whose earlier calls may have written.
+    let isTentative: Bool
 
-    package init(_ statements: [Statement], remote: [Statement], keys: [KeyName], flags: CommandFlags) {
+    package init(
+        _ statements: [Statement],
+        remote: [Statement],
+        keys: [KeyName],
+        flags: CommandFlags,
+        isTentative: Bool = false
+    ) {
+        self.isTentative = isTentative
         self.statements = statements
         remoteStatements = remote
         self.keys = keys

@@ -8,17 +8,21 @@ internal import ApusProtocol
 struct WriteLimits {
     let refusal: CommandRefusal?
     let isOutOfMemory: Bool
+    var fullDatabases: [DatabaseLimit] = []
     /// Whether a script has got `refusal`.
     var hasRefused = false
 }
 
 extension Admission {
     /// Runs the commands of a transaction under the present limits, unless it has limits already.
-    func withFixedLimits(for session: Session, isOutOfMemory: Bool, _ body: () -> Void) {
+    ///
+    /// - Parameter isInCache: whether the transaction, apart from its scripts, stays in a cache database.
+    func withFixedLimits(for session: Session, isOutOfMemory: Bool, isInCache: Bool = false, _ body: () -> Void) {
         guard executor.frame.limits == nil else { return body() }
         executor.frame.limits = WriteLimits(
-            refusal: executor.adopted.refusalOfWrites(for: session),
-            isOutOfMemory: isOutOfMemory
+            refusal: executor.adopted.refusalOfWrites(for: session, isInCache: isInCache),
+            isOutOfMemory: isOutOfMemory,
+            fullDatabases: executor.settings.limitsDatabases ? executor.databaseLimiter.fullDatabases(for: session) : []
         )
         body()
         executor.frame.limits = nil

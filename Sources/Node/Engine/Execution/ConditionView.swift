@@ -32,6 +32,7 @@ struct ConditionView {
     private(set) var isWritableReplica = false
     private(set) var recoveringSlots = SlotSet()
     private(set) var standby = StandbyMode()
+    private(set) var caches: DatabaseMask = []
 
     /// Whether this node counts as a primary, but may still get changes from its former primary, or have a successor.
     private var isChangingRole = false
@@ -42,7 +43,10 @@ struct ConditionView {
     private var gatewayPause: Pause?
     /// Whether writes wait for a decision about the cluster (`Conditions.decisionCount`) or the end of a promotion.
     private var awaitsDecision = false
+    private var awaitsReplicas = false
     private var writeRefusal: WriteRefusal?
+    /// See `Conditions`.
+    private var (lacksOnlyQuorum, holdsCacheWrites) = (false, false)
     /// Nil on a primary and in a cluster.
     private var primaryAddress: String?
     private var loadingDelayEnd: Int64 = 0
@@ -68,8 +72,10 @@ struct ConditionView {
         // A paused replica also delays the commands of its primary.
         pauses = (origin.isPrimary ? current : conditions).pauses.compactMap { $0 == .gateway ? nil : $1 }
         gatewayPause = conditions.pauses[.gateway]
-        awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted || conditions.awaitsReplicas
-        writeRefusal = conditions.writeRefusal
+        awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted
+        (awaitsReplicas, writeRefusal) = (conditions.awaitsReplicas, conditions.writeRefusal)
+        caches = conditions.caches
+        (lacksOnlyQuorum, holdsCacheWrites) = (conditions.lacksOnlyQuorum, conditions.holdsCacheWrites)
         primaryAddress = isClusterEnabled ? nil : conditions.primaryAddress
         (loadingDelayEnd, keepsOldData) = (conditions.loadingDelayEnd, conditions.keepsOldData)
 
@@ -83,7 +89,9 @@ struct ConditionView {
         if conditions.isLoading { obstacles.insert(.loading) }
         if conditions.isStaging { obstacles.insert(.staging) }
         if snapshot != nil { obstacles.insert(.inSnapshot) }
-        if !pauses.isEmpty || gatewayPause != nil || awaitsDecision { obstacles.insert(.paused) }
+        if !pauses.isEmpty || gatewayPause != nil || awaitsDecision || awaitsReplicas || holdsCacheWrites {
+            obstacles.insert(.paused)
+        }
         if !slowScripts.isEmpty { obstacles.insert(.besideScript) }
         if origin.isClient, let slotMap, slotMap.isPrimary, slotMap.placement != conditions.placement {
             obstacles.insert(.misplaced)
@@ -128,10 +136,11 @@ struct ConditionView {
     }
 
     /// Returns why a command or transaction with these flags must wait; nil if it need not.
-    func postponement(of flags: CommandFlags, at now: Int64) -> Postponement? {
+    func postponement(of flags: CommandFlags, at now: Int64, isInCache: Bool = false) -> Postponement? {
         if pauses.contains(where: { $0.mode == .all && now < $0.end }) { return .pause }
         guard !flags.isDisjoint(with: [.write, .mayReplicate]) else { return nil }
-        return isPaused(at: now) ? .pause : awaitsDecision ? .conditions : nil
+        let awaitsCopies = isInCache ? holdsCacheWrites || awaitsReplicas && !lacksOnlyQuorum : awaitsReplicas
+        return isPaused(at: now) ? .pause : awaitsDecision || awaitsCopies ? .conditions : nil
     }
 
     // MARK: Verdicts
@@ -144,14 +153,14 @@ struct ConditionView {
     /// 3. A subscriber with RESP2 may only send a few commands.
     /// 4. A loading delays it for a moment, and then refuses it.
     /// 5. A pause delays it.
-    func verdict(on work: WorkUnit, at now: Int64, followsRedis70: Bool) -> Verdict {
+    func verdict(on work: WorkUnit, at now: Int64, followsRedis70: Bool, isInCache: Bool) -> Verdict {
         let (command, session) = (work.command, work.session)
         if let redirection = redirectionToPrimary(of: command, session) {
             // During FAILOVER, the other node may not be the primary yet.
             return postponement(of: .write, at: now).map { .postpone($0) }
                 ?? .refuse(CommandRefusal(.redirection, redirection))
         }
-        if let refusal = refusal(of: work, at: now) { return .refuse(refusal) }
+        if let refusal = refusal(of: work, at: now, isInCache: isInCache) { return .refuse(refusal) }
         if session.obstacles.contains(.onlySubscribes), !command.isForSubscribers {
             return .refuse(.notForSubscribers(command))
         }
@@ -173,7 +182,7 @@ struct ConditionView {
         }
         // Replicas must confirm their offsets during a pause, too.
         guard obstacles.contains(.paused), session.replyMode != .forbidden else { return .run }
-        return postponement(of: work.flags, at: now).map { .postpone($0) } ?? .run
+        return postponement(of: work.flags, at: now, isInCache: isInCache).map { .postpone($0) } ?? .run
     }
 
     /// Returns the error of the first rule of `verdict`.
@@ -185,14 +194,18 @@ struct ConditionView {
     }
 
     /// Returns the error of the second rule of `verdict`.
-    private func refusal(of work: WorkUnit, at now: Int64) -> CommandRefusal? {
+    private func refusal(of work: WorkUnit, at now: Int64, isInCache: Bool) -> CommandRefusal? {
         guard !obstacles.isDisjoint(with: [.readOnly, .stale, .refusesWrites]) else { return nil }
         let reportsDisk = writeRefusal?.isAboutDisk == true && work.command.traits.contains(.reportsDiskFailure)
         // In a planned failover, the replicas may leave before this primary hears of its successor. The pause holds the
         // write until it can be redirected.
         let awaitsSuccessor = isHandingOver && writeRefusal == .tooFewReplicas && isPaused(at: now)
         if reportsDisk || work.flags.contains(.write), !awaitsSuccessor,
-            let refusal = refusalOfWrites(for: work.session, keepsData: reportsDisk || isMove(work))
+            let refusal = refusalOfWrites(
+                for: work.session,
+                keepsData: reportsDisk || isMove(work),
+                isInCache: isInCache
+            )
         {
             return refusal
         }
@@ -213,10 +226,10 @@ struct ConditionView {
     /// Returns why the session must not write.
     ///
     /// - Parameter keepsData: whether the cluster as a whole has the same data afterwards, so that a standby allows it.
-    func refusalOfWrites(for session: Session, keepsData: Bool = false) -> CommandRefusal? {
+    func refusalOfWrites(for session: Session, keepsData: Bool = false, isInCache: Bool = false) -> CommandRefusal? {
         guard !obstacles.isDisjoint(with: [.readOnly, .refusesWrites]) else { return nil }
         if let refusal = standby.refusal, !keepsData, !session.isApplier, !session.isRecovering { return refusal }
-        guard let writeRefusal else {
+        guard let writeRefusal, !(isInCache && lacksOnlyQuorum && writeRefusal == .tooFewReplicas) else {
             return obstacles.contains(.readOnly) || isUnfitPrimary && !session.isReadOnly ? .readOnly : nil
         }
         // After a failover, the replicas need a moment to connect. Sentinel's clients retry only after READONLY.

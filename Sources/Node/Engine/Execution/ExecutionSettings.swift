@@ -19,10 +19,13 @@ public struct ExecutionSettings {
     public let queryBufferByteCount: Int
     /// The hard limit for the output of a normal client, in bytes; `Int.max` for none. A client with more is closed.
     public let outputByteLimit: Int
-    /// Whether commands must mind the memory, because there is a `maxmemory` or values may be cold.
+    /// Whether commands must mind the memory, because there is a limit or values may be cold.
     public private(set) var isMemoryLimited: Bool
     /// `maxmemory`; 0 for none.
     let memoryByteLimit: Int
+    let databaseBudget: DatabaseBudget
+    /// Whether a database has a limit of its own.
+    let limitsDatabases: Bool
     public private(set) var hasColdValues = false
     let cold: (idleSeconds: Int, freezesAtOnce: Bool)
     /// The maximum memory of all clients together, in bytes; `Int.max` for no limit.
@@ -83,7 +86,9 @@ public struct ExecutionSettings {
         queryBufferByteCount = configuration.clientQueryBufferLimit
         let limit = configuration.clientOutputBufferLimits[.normal].hardBytes
         outputByteLimit = limit > 0 ? max(limit, Self.minimumOutputByteLimit) : .max
-        isMemoryLimited = configuration.maxMemory > 0
+        databaseBudget = DatabaseBudget(configuration)
+        limitsDatabases = !databaseBudget.limits.isEmpty
+        isMemoryLimited = configuration.maxMemory > 0 || limitsDatabases
         memoryByteLimit = Int(configuration.maxMemory)
         cold = (configuration.cold.idleSeconds, configuration.cold.freezesAtOnce)
         clientByteCount = Self.clientByteCount(configuration)

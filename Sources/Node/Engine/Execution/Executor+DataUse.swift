@@ -4,6 +4,7 @@
 // commands that run pay nothing for this.
 
 internal import ApusCommands
+internal import ApusProtocol
 
 enum DataUse: Equatable {
     case none
@@ -11,12 +12,14 @@ enum DataUse: Equatable {
     case withoutSlots
     /// Only the present batch has commands on data. This many of them were answered without a look at the data.
     case inBatch(skippedCount: UInt8)
+    /// Only the present request uses data. A node with caches examines each request, because a SELECT may precede it.
+    case inRequest
     case certain
 }
 
 extension Executor {
-    /// Whether a reply of the present run may show or confirm data of this node's slots. Known only with
-    /// `replica-write-quorum`.
+    /// Whether a reply of the present run may show or confirm data of this node's slots, beyond those of caches.
+    /// Known only with `replica-write-quorum`.
     public var hasUsedData: Bool {
         // The node may have got slots during the run.
         frame.dataUse == .withoutSlots ? !adopted.isWithoutSlots : frame.dataUse != .none
@@ -25,14 +28,24 @@ extension Executor {
     /// Notes that the prepared requests are about to run.
     @inline(__always)
     func noteBatch() {
-        if case .inBatch = frame.dataUse { frame.dataUse = .certain }
-        guard frame.dataUse != .certain, prepared.useData else { return }
+        switch frame.dataUse {
+        case .inBatch, .inRequest: frame.dataUse = .certain
+        default: break
+        }
+        frame.cacheUse.isOn = !adopted.caches.isEmpty
+        guard frame.dataUse != .certain, !frame.cacheUse.isOn, prepared.useData else { return }
         frame.dataUse =
             adopted.isWithoutSlots ? .withoutSlots : frame.dataUse == .none ? .inBatch(skippedCount: 0) : .certain
     }
 
+    func noteDataInRequest() {
+        guard frame.dataUse != .certain else { return }
+        frame.dataUse = adopted.isWithoutSlots ? .withoutSlots : frame.dataUse == .none ? .inRequest : .certain
+    }
+
     /// Notes that the reply to a prepared request does not depend on any data.
     func noteReplyWithoutData(to command: Command) {
+        if frame.dataUse == .inRequest { return frame.dataUse = .none }
         guard command.usesData, case .inBatch(let count) = frame.dataUse else { return }
         frame.dataUse = Int(count) + 1 < prepared.dataUseCount ? .inBatch(skippedCount: count + 1) : .none
     }

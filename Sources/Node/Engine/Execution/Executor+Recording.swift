@@ -13,6 +13,9 @@ public protocol ChangeRecorder: AnyObject, Sendable {
     /// Several workers may call this function at the same time, for keys of different partitions.
     func record(_ effects: Effects)
 
+    /// Like `record`, for changes of caches, for which the replies about other databases need not wait.
+    func record(ofCaches effects: Effects)
+
     /// The workers that send changes to replicas, as bits. They are woken when partitions are unlocked after changes.
     /// Bit 0 also stands for worker 64, and so on.
     var readingWorkers: UInt64 { get }
@@ -38,6 +41,7 @@ public protocol ChangeRecorder: AnyObject, Sendable {
 }
 
 extension ChangeRecorder {
+    public func record(ofCaches effects: Effects) { record(effects) }
     public var readingWorkers: UInt64 { 0 }
     public func follow(record: Bytes) {}
     public func willRecordFlush() {}
@@ -87,7 +91,7 @@ extension Executor {
         guard let recorder, let effects = call.effects else { return }
         if !effects.isEmpty {
             if adopted.isWritableReplica, effects.hasChange { recorder.noteLocalChange() }
-            recorder.record(effects)
+            if areOnlyOfCaches(effects) { recorder.record(ofCaches: effects) } else { recorder.record(effects) }
             notices.noteRecording()
             frame.noteRecording()
         }

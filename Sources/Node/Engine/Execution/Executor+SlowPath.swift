@@ -59,6 +59,12 @@ extension Executor {
             // The slot may have moved meanwhile.
             if gate.mustTake { placement = take(command, arguments, .none, session) }
         }
+        if placement == .here, settings.limitsDatabases {
+            if databaseLimiter.makeRoom(for: work), gate.mustTake {
+                placement = take(command, arguments, .none, session)
+            }
+            work.fullDatabases = databaseLimiter.fullDatabases(for: session)
+        }
         switch placement {
         case .here: break
         case .busy: return .postponed(.busy)
@@ -69,7 +75,8 @@ extension Executor {
         switch admission.verdict(on: work) {
         case .run, .runUnlocked:
             if isQueued { return queue(command, arguments, session, replyMark: mark) }
-            if session.isRouted, work.flags.contains(.runsScript), let refusal = adopted.refusalOfWrites(for: session),
+            if session.isRouted, work.flags.contains(.runsScript),
+                let refusal = adopted.refusalOfWrites(for: session, isInCache: isInCache(work)),
                 refusal.willPass
             {
                 return performUnlessWriting(command, arguments, session, refusal)

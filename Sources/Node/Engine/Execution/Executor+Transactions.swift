@@ -29,6 +29,10 @@ extension Executor {
             let isValid = ExecCondition.calls(in: call.arguments) != nil
             return reply.error(isValid ? "ERR EXEC without MULTI" : Self.abortText + Self.syntaxText)
         }
+        if frame.cacheUse.isOn {
+            for key in session.watchedKeys { noteCondition(in: key.database) }
+            if !transaction.conditions.isEmpty { noteCondition(in: call.database) }
+        }
         let isBroken = session.watches.contains { $0.isBroken || hasExpired($0) }
         var mayRun: Bool? = !transaction.isAborted && !isBroken
         for condition in transaction.conditions where mayRun == true {
@@ -69,7 +73,8 @@ extension Executor {
     /// such as MIGRATE or REPLICAOF, because the next commands may depend on it.
     private func runQueue(_ transaction: Transaction, from start: Int, _ session: Session) {
         if transaction.flags.contains(.runsScript), frame.limits == nil {
-            return admission.withFixedLimits(for: session, isOutOfMemory: isOutOfMemory) {
+            let isInCache = isCache(call.database) && transaction.staysInDatabase
+            return admission.withFixedLimits(for: session, isOutOfMemory: isOutOfMemory, isInCache: isInCache) {
                 runQueue(transaction, from: start, session)
             }
         }
@@ -102,6 +107,7 @@ extension Executor {
     /// Runs a command of a transaction or script.
     func performInside(_ command: Command, _ arguments: Arguments, _ session: Session) {
         frame.tentative?.protectKeys(of: command, arguments)
+        if frame.cacheUse.isOn { noteInnerCommand(command) }
         readCounter()
         _ = keyMeter.profilingKeys(of: command, arguments) { perform(command, arguments, .none, session) }
         if session.obstacles.contains(.tracksReads) { tracker.rememberKeys(of: command, arguments, session) }

@@ -150,6 +150,7 @@ public final class Executor {
     public private(set) lazy var tracker = KeyTracker(self)
     public private(set) lazy var broker = Broker(self)
     public private(set) lazy var evictor = Evictor(self)
+    public private(set) lazy var databaseLimiter = DatabaseLimiter(self)
     public private(set) lazy var cooler = Cooler(self)
     public private(set) lazy var maintainer = Maintainer(self)
     public private(set) lazy var writableReplica = WritableReplica(self)
@@ -326,10 +327,12 @@ public final class Executor {
     /// - Returns: the request that has ended the run, and the reason; nil if all have run.
     @inline(never)
     private func executeBatch(_ session: Session) -> (index: Int, interruption: Interruption)? {
+        let examinesRequests = frame.cacheUse.isOn
         for index in 0..<prepared.count {
             if reply.mark > Self.replyLimitOfRun, index > 0, !isReplaying { return (index, .mustSendReplies) }
             let request = prepared[index]
             if call.database != frame.preparedDatabase { relocate(request.firstKey) }
+            if examinesRequests { noteRequest(unsafe request.command?.takeUnretainedValue()) }
             func run(_ command: Command) -> Interruption? {
                 execute(command, request.arguments, request.firstKey, session)
             }
@@ -381,7 +384,8 @@ public final class Executor {
     @inline(__always)
     func needsVerdictOnMemory(_ command: Command, _ firstKey: KeyBatch.Index) -> Bool {
         settings.isMemoryLimited
-            && (isShortOfMemory || settings.hasColdValues && cooler.concerns(command, firstKey, call))
+            && (isShortOfMemory || settings.hasColdValues && cooler.concerns(command, firstKey, call)
+                || settings.limitsDatabases && databaseLimiter.concerns(command))
     }
 
     /// The end of `execute`, for a command that needs no verdict after all. Calling it there costs 28 instructions.

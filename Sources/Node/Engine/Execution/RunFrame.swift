@@ -38,6 +38,7 @@ struct RunFrame {
     /// Since when the session has waited without running a command, in steady milliseconds.
     var waitStart: Int64?
     var dataUse = DataUse.none
+    var cacheUse = CacheUse()
     /// In a cluster, the slot of the last script that has used keys. `SlotStatistics` charges the script to it.
     var scriptedSlot: Int?
     /// Set while a transaction with scripts runs.
@@ -76,12 +77,17 @@ struct RunFrame {
     }
 
     /// Continues the work of a suspended session, outside of a run.
-    mutating func enterSession(_ session: Session) { self.session = session }
+    mutating func enterSession(_ session: Session) {
+        self.session = session
+        cacheUse.isOn = false
+    }
+
     mutating func leaveSession() { session = nil }
 
     mutating func forgetRun() {
         hasRecorded = false
         dataUse = .none
+        cacheUse = CacheUse()
         waitStart = nil
     }
 

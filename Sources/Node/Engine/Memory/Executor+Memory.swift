@@ -35,6 +35,7 @@ extension Executor {
 
     /// Reports the memory of the keys in the locked partitions to the `MemoryBudget`.
     func publishMemory() {
+        if settings.limitsDatabases { databaseLimiter.publish() }
         call.hold.set.forEach { partition in
             let keyspace = call.hold.keyspace(ofSlot: partition)
             let used = keyspace.usedBytes - keyspace.undoBytes - keyspace.thawedBytes
@@ -52,8 +53,9 @@ extension Executor {
         }
     }
 
-    /// Publishes the memory of all keys after `maxmemory` has changed. All partitions must be locked.
+    /// Publishes the memory of all keys after a limit has changed. All partitions must be locked.
     public func limitDidChange() {
+        databaseLimiter.publish()
         publishMemory()
         core.memory.noteKeys(isFirst: true)
         updateAllowance()
@@ -65,11 +67,16 @@ extension Executor {
     /// be evicted.
     @inline(never)
     func makeRoom() -> Bool {
+        withoutPartitions(evictor.reclaimBeforeCommand)
+        return !evictor.isExhausted
+    }
+
+    /// Runs `body` before a command while no partition is locked. The caller must lock shared partitions again.
+    func withoutPartitions(_ body: () -> Void) {
         release()
-        evictor.reclaimBeforeCommand()
+        body()
         if !core.partitions.isShared { takeEverything() }
         readCounter()
-        return !evictor.isExhausted
     }
 
     /// The bytes that a key may take if the running command moves it here from another node of the cluster. Nil if the

@@ -65,7 +65,12 @@ extension Executor {
             return refuseUnknown(arguments, session)
         }
         guard command.arity.allows(arguments.count) else { return refuseCount(of: command, session) }
-        if command.usesData { frame.dataUse = adopted.isWithoutSlots ? .withoutSlots : .certain }
+        frame.cacheUse.isOn = settings.notesUseOfData && !adopted.caches.isEmpty
+        if frame.cacheUse.isOn {
+            noteRequest(command)
+        } else if command.usesData {
+            frame.dataUse = adopted.isWithoutSlots ? .withoutSlots : .certain
+        }
         return executeWithObstacles(command, arguments, .none, session)
     }
 

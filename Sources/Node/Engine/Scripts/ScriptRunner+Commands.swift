@@ -63,6 +63,7 @@ extension ScriptRunner: ScriptHost {
             of: session
         )
         work.isOutOfMemory = run.isOutOfMemory
+        work.fullDatabases = run.fullDatabases
         if case .refuse(let refusal) = executor.admission.verdictBeforeLocking(on: work) { return refusal.text }
         if let tentative = executor.frame.tentative {
             guard !takeTentatively(command, arguments, tentative) else { return nil }

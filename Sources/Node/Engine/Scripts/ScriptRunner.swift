@@ -23,6 +23,8 @@ final class ScriptRunner {
         let isReadOnly: Bool
         /// Whether commands that need memory are refused until the first write.
         let isOutOfMemory: Bool
+        /// The same for single databases.
+        let fullDatabases: [DatabaseLimit]
         /// In a cluster, the slot of the declared keys. If none were declared, the slot of the first key that a command
         /// has used.
         var slot: Int?
@@ -123,6 +125,8 @@ final class ScriptRunner {
             isReadOnly: script.isReadOnly(under: command),
             isOutOfMemory: script.flags == nil
                 && executor.frame.limits?.isOutOfMemory ?? executor.isOutOfMemory,
+            fullDatabases: !executor.settings.limitsDatabases || script.flags?.contains(.allowOutOfMemory) == true
+                ? [] : executor.frame.limits?.fullDatabases ?? executor.databaseLimiter.fullDatabases(for: session),
             slot: keyCount > 0 && executor.isClusterEnabled
                 ? executor.placement.slot(of: arguments[3], in: call.database) : nil
         )

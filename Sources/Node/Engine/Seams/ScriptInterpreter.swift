@@ -27,6 +27,8 @@ package struct ScriptCall {
 package protocol ScriptCallRouter: AnyObject {
     /// Whether commands that need memory are refused until the first write, as on a full server.
     var isOutOfMemory: Bool { get }
+    /// The same for single databases.
+    var fullDatabases: [DatabaseLimit] { get }
     func perform(_ call: ScriptCall, replyingTo reply: ReplyBuffer) -> Bool
     /// Waits for the calls that `perform` has deferred.
     func completeCalls() -> Bool
@@ -138,6 +140,7 @@ package final class ScriptInterpreter {
         var work = WorkUnit(.scriptCall(arguments, script), command, of: run.session)
         // A script with flags is admitted as a whole.
         work.isOutOfMemory = run.router.isOutOfMemory && run.script.flags == nil
+        work.fullDatabases = run.script.flags == nil ? run.router.fullDatabases : []
         return executor.admission.verdictBeforeLocking(on: work)
     }
 

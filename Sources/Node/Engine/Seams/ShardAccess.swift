@@ -31,6 +31,8 @@ package struct ShardAccess {
     package var settingsChangeCount: Int { executor.settingsChangeCount }
     package var hasWriteQuorum: Bool { executor.settings.notesUseOfData }
     package var isOutOfMemory: Bool { executor.isOutOfMemory }
+    /// The databases that are caches now.
+    package var caches: DatabaseMask { executor.adopted.caches }
     /// Whether the disk has failed, so that a reply would not wait until the changes before it are safe.
     package var hasUnsavedChanges: Bool { executor.host.hasUnsavedChanges }
     /// Since when the request that is being admitted has waited, in steady milliseconds.
@@ -42,6 +44,15 @@ package struct ShardAccess {
 
     package func refusalOfWrites(for session: Session) -> CommandRefusal? {
         executor.adopted.refusalOfWrites(for: session)
+    }
+
+    /// Returns the limit of a full database for which one of the commands needs memory.
+    package func fullDatabase(among statements: [Statement], for session: Session) -> DatabaseLimit? {
+        guard executor.settings.limitsDatabases else { return nil }
+        let part = TransactionPart(statements, remote: [], keys: [], flags: [])
+        var work = WorkUnit(.part(part), TransactionCommands.exec, of: session)
+        work.fullDatabases = executor.databaseLimiter.fullDatabases(for: session)
+        return executor.databaseLimiter.limit(against: work)
     }
 
     /// Adopts changed conditions.
@@ -119,7 +130,13 @@ package struct ShardAccess {
         guard case .run = verdict else { return verdict }
         guard lock(partitions, for: session) else { return .postpone(.busy) }
         work.isOutOfMemory = executor.isShortOfMemory && !executor.makeRoom() || isOtherFull
+        if executor.settings.limitsDatabases { _ = executor.databaseLimiter.makeRoom(for: work) }
         guard lock(partitions, for: session) else { return .postpone(.busy) }
+        // The entry node of a script decides whether a call may be refused (`fullDatabase`).
+        if executor.settings.limitsDatabases, !part.isTentative {
+            work.fullDatabases = executor.databaseLimiter.fullDatabases(for: session)
+        }
+        executor.noteDatabases(of: part)
         if session.isApplier {
             executor.standby.beginBatch()
         } else if part.statements.first?.command.traits.contains(.beginsBatch) == true {

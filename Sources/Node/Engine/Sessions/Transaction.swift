@@ -42,6 +42,7 @@ public final class Transaction {
         flags.insert(.readonly)
     }
 
+    package var staysInDatabase: Bool { queued.allSatisfy(\.command.staysInDatabase) }
     package var canBeUndone: Bool { queued.allSatisfy(\.command.canBeUndone) }
 
     /// Returns a copy without some commands. It keeps the flags and the partitions of all.

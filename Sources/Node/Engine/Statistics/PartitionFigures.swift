@@ -12,6 +12,7 @@ internal import Synchronization
 public struct PartitionFigures: Sendable {
     public struct Database: Sendable {
         public fileprivate(set) var keyCount = 0
+        public fileprivate(set) var usedBytes = 0
         public fileprivate(set) var volatileCount = 0
         public fileprivate(set) var volatileCollectionCount = 0
         /// The sum of the partitions' estimates, and their number.
@@ -49,6 +50,7 @@ public struct PartitionFigures: Sendable {
             let (volatileCount, lifetime) = (keyspace.volatileCount(in: index), keyspace.averageTTL(in: index))
             databases[index] = Database(
                 keyCount: keyspace.count(in: index),
+                usedBytes: keyspace.usedBytes(in: index),
                 volatileCount: volatileCount,
                 volatileCollectionCount: keyspace.volatileCollectionCount(in: index),
                 lifetimes: volatileCount > 0 && lifetime > 0 ? (Double(lifetime), 1) : (0, 0)
@@ -69,6 +71,7 @@ public struct PartitionFigures: Sendable {
         databases.merge(other.databases) { first, second in
             Database(
                 keyCount: first.keyCount + second.keyCount,
+                usedBytes: first.usedBytes + second.usedBytes,
                 volatileCount: first.volatileCount + second.volatileCount,
                 volatileCollectionCount: first.volatileCollectionCount + second.volatileCollectionCount,
                 lifetimes: (first.lifetimes.sum + second.lifetimes.sum, first.lifetimes.count + second.lifetimes.count)

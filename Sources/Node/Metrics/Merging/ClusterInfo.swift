@@ -101,6 +101,7 @@ package struct ClusterInfo {
             case .keyspace: KeyspaceSums(all.map { "\($0):\($1)" }).lines
             case .totals: totalLines(beginningWith: name)
             case .peaks: Self.peakLines(all.filter { $0.name.hasPrefix(name) })
+            case .sums: Self.sumLines(all.filter { $0.name.hasPrefix(name) })
             // Clients need fields such as `used_memory` even while no primary answers.
             default:
                 value(of: name, by: merge, in: shares.isEmpty ? members.prefix(1).compactMap(\.share) : shares).map {
@@ -131,7 +132,7 @@ package struct ClusterInfo {
         case .ratio(let part, let whole): return Self.decimal(sum(part) / max(1, sum(whole)))
         case .percent(let part, let whole, let base):
             return Self.decimal(100 * sum(part) / max(1, sum(whole) - (base.map(sum) ?? 0))) + "%"
-        case .omitted, .totals, .peaks, .keyspace: return nil
+        case .omitted, .totals, .peaks, .sums, .keyspace: return nil
         }
     }
 
@@ -152,6 +153,18 @@ package struct ClusterInfo {
             let peaks = Dictionary(lines.flatMap { pairs(in: $0.value) }) { number($0) < number($1) ? $1 : $0 }
             return "\(name):"
                 + pairs(in: lines[0].value).map { "\($0.name)=\(peaks[$0.name] ?? $0.value)" }.joined(separator: ",")
+        }
+    }
+
+    private static func sumLines(_ lines: [(name: String, value: String)]) -> [String] {
+        let groups = Dictionary(grouping: lines, by: \.name).sorted { ($0.key.count, $0.key) < ($1.key.count, $1.key) }
+        return groups.map { name, lines in
+            let all = lines.flatMap { pairs(in: $0.value) }
+            let merged = pairs(in: lines[0].value).map { pair in
+                let numbers = all.filter { $0.name == pair.name }.map { Int128(Int64($0.value) ?? 0) }
+                return "\(pair.name)=\(pair.name.hasSuffix("_per_shard") ? numbers.max() ?? 0 : numbers.reduce(0, +))"
+            }
+            return "\(name):" + merged.joined(separator: ",")
         }
     }
 

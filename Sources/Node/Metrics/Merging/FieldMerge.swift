@@ -18,6 +18,8 @@ package enum FieldMerge: Equatable, Sendable {
     case totals
     /// For lines of pairs: the greatest of each.
     case peaks
+    /// For lines of pairs: the sum of each, but the greatest of a figure that holds for each shard.
+    case sums
     case keyspace
     /// The field describes a state that the gateway hides.
     case omitted
@@ -33,7 +35,7 @@ package enum FieldMerge: Equatable, Sendable {
         "archive_enabled": .least,
         "archive_error": .worst, "archive_last_gap": .worst,
         "cmdstat_": .totals, "errorstat_": .totals, "latency_percentiles_usec_": .peaks,
-        "maintenance_slice_usec": .peaks,
+        "maintenance_slice_usec": .peaks, "memory_db": .sums,
     ]
 
     /// Switches, durations and shares, and the things of which each member has a copy.
@@ -67,7 +69,7 @@ package enum FieldMerge: Equatable, Sendable {
         switch self {
         case .own: "entry node"
         case .total, .totals: "total"
-        case .sum, .keyspace: "sum"
+        case .sum, .sums, .keyspace: "sum"
         case .greatest, .peaks: "greatest"
         case .least: "least"
         case .limit: "sum, or 0 if one is 0"

@@ -19,6 +19,7 @@ extension Node {
         if map.singleShard.allowsCrossSlot, map.hasSlots { _ = slotMigrations.cancelExports() }
         if let previous = core.conditions.current.slotMap { core.transactions.carryLocks(from: previous, to: map) }
         spareOfferedKeys(under: map)
+        replication.caches.adopt(agreed: map.cacheDatabases)
         let previous = core.conditions.change { conditions -> SlotMap? in
             defer { conditions.slotMap = map }
             return conditions.slotMap

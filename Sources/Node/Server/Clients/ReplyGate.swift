@@ -27,7 +27,7 @@ struct ReplyGate {
             client.held = HeldReplies(fileOffset: 0, logOffset: 0, deadline: deadline, followsOthers: followsOthers)
         }
         if let fileOffset { client.held?.fileOffset = fileOffset }
-        if let logOffset { client.held?.logOffset = logOffset }
+        if let logOffset, logOffset > client.held?.logOffset ?? 0 { client.held?.logOffset = logOffset }
     }
 
     /// Whether the replies of a waiting client may leave.

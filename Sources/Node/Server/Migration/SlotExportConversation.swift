@@ -64,7 +64,7 @@ final class SlotExportConversation {
         migration.move(to: .waitsForSnapshot)
         if export.targetKind == .apus {
             isMeasuring = true
-            SlotMeasurement(of: migration).run(on: migrations.core) { events.post(.sizeIsKnown($0)) }
+            SlotMeasurement(of: migration).run(on: migrations.core) { events.post(.sizeIsKnown(byDatabase: $0)) }
         } else {
             replaceLibraries()
         }
@@ -272,7 +272,9 @@ final class SlotExportConversation {
         }
         handOver = .offered
         // The target must not show changes that this shard could still lose.
-        let isConfirmed = !migrations.replication.writeQuorum.isMissing(migrations.storage.changeLog)
+        let isConfirmed = !migrations.replication.writeQuorum.isMissing(
+            upTo: migrations.storage.changeLog.lastChangeOffset
+        )
         connection.queue(SlotMigrationMessage.grant(in: offer.sourceEpoch, allowsReads: isConfirmed))
         connection.flush()
         // From now on, the slot map holds back the commands on the offered slots, and no others.
@@ -295,9 +297,9 @@ final class SlotExportConversation {
             }
             let limit = configuration.clientOutputBufferLimits[.replica].hardBytes
             if limit > 0, waitingByteCount + connection.unsentByteCount > limit { throw .slowTarget }
-        case .sizeIsKnown(let byteCount):
+        case .sizeIsKnown(let sizes):
             isMeasuring = false
-            connection.queue(SourceNote.command(size: byteCount))
+            connection.queue(SourceNote.commands(sizes: sizes))
             replaceLibraries()
             connection.flush()
         case .snapshotDidEnd(let failure):

@@ -12,7 +12,7 @@ struct SlotMeasurement: Sendable {
     private var slots: ArraySlice<Int>
     private var database = 0
     private var position: UInt64 = 0
-    private var byteCount = 0
+    private var byteCounts: [Int: Int] = [:]
 
     private static let sliceNanoseconds: Int64 = 500_000
     /// The number of scan steps for which a partition stays locked.
@@ -23,8 +23,8 @@ struct SlotMeasurement: Sendable {
         slots = Array(migration.slots)[...]
     }
 
-    /// Calls `report` with the number of bytes, unless the migration ends before. Thread: any.
-    func run(on core: Core, then report: @escaping @Sendable (Int) -> Void) {
+    /// Calls `report` with the bytes by database, unless the migration ends before. Thread: any.
+    func run(on core: Core, then report: @escaping @Sendable ([Int: Int]) -> Void) {
         core.post(
             .perform { executor in
                 guard !migration.current.isFinal else { return }
@@ -36,17 +36,17 @@ struct SlotMeasurement: Sendable {
                     }
                     if Clock.monotonicNanoseconds() >= end { return rest.run(on: core, then: report) }
                 }
-                report(rest.byteCount)
+                report(rest.byteCounts)
             },
             to: 0
         )
     }
 
     private mutating func advance(in slot: Int, _ keyspace: Keyspace) {
-        var sum = 0
-        defer { byteCount += sum }
         for _ in 0..<Self.stepCount {
+            var sum = 0
             position = keyspace.scan(slot: slot, of: database, at: position) { sum += keyspace.memoryUsage(of: $0) }
+            if sum > 0 { byteCounts[database, default: 0] += sum }
             guard position == 0 else { continue }
             guard let next = keyspace.usedDatabases.first(where: { $0 > database }) else {
                 slots = slots.dropFirst()

@@ -4,10 +4,14 @@
 // 2. The node reaches `maxmemory`, by the import or by its clients. Eviction waits until the hidden keys are deleted.
 // 3. All keys have arrived, and have taken more than the memory that is really free.
 //
+// At the first and the last of these moments, it also fails for the limit of a database that cannot evict keys.
+//
 // A replica with a limit of its own cannot end an import of its primary. So its eviction waits for the result.
 
 internal import ApusCluster
+internal import ApusCommands
 internal import ApusEngine
+internal import ApusKeyspace
 
 /// The memory of an import, as the target counts it.
 struct ImportMemory: Sendable {
@@ -56,8 +60,27 @@ extension SlotMigrations {
         abandonImport(migration, SlotMigrationFailure("The target has too little memory: \(reason)"))
     }
 
-    /// Ends an import whose keys have taken too much memory.
+    /// Ends an import whose slots bring a database more bytes than it may take.
+    func checkRoom(for byteCount: Int, in database: Int, of migration: SlotMigration, _ executor: Executor) {
+        guard let (limit, free) = executor.databaseLimiter.shortage(of: database, adding: byteCount) else { return }
+        let amounts =
+            byteCount > 0 ? "the slots need \(byteCount) bytes, and \(free) bytes are free" : "the slots do not fit"
+        let reason = "in database \(database), \(amounts) below its database-maxmemory of \(limit.byteCount) bytes"
+        abandonImport(migration, SlotMigrationFailure("The target has too little memory: \(reason)"))
+    }
+
+    /// Ends an import whose keys have taken too much memory. No command may be running.
     func checkRoomLeft(by migration: SlotMigration, _ executor: Executor) {
+        let limiter = executor.databaseLimiter
+        for database in limiter.limitedDatabases where limiter.shortage(of: database, adding: 0) != nil {
+            var hasKeys = false
+            executor.withPartitions(core.partitions.all) {
+                hasKeys = migration.slots.contains {
+                    executor.call.keyspace(ofSlot: $0).count(inSlot: $0, of: database) > 0
+                }
+            }
+            if hasKeys { checkRoom(for: 0, in: database, of: migration, executor) }
+        }
         let memory = migration.progress.memory
         guard memory.keys == .present, let room = core.memory.presentRoomForMoves, room < 0 else { return }
         if !executor.borrowRoom(-room, canBecomeCold: false) { abandonImport(migration, memory.shortage) }

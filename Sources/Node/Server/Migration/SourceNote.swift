@@ -11,6 +11,8 @@ package enum SourceNote {
     /// `SIZE bytes`: the memory of the slots on the source. A source that sends this note also understands CLUSTER
     /// SYNCSLOTS FINISH, with which the target tells why it has ended the migration.
     case size(Int)
+    /// `SHARE database bytes`: the part of that size which is in a database. These notes precede SIZE.
+    case share(database: Int, byteCount: Int)
     /// `SERVES 0|1`: whether the cluster state of the source is ok.
     case serves(Bool)
     /// `TIME milliseconds`: the `LogicalClock` of the source after its last change of the slots.
@@ -31,6 +33,10 @@ package enum SourceNote {
             self = .key(words[4].array, note)
         } else if words[3].isWord("SIZE"), let byteCount = parseInteger(words[4]), byteCount >= 0 {
             self = .size(Int(byteCount))
+        } else if words[3].isWord("SHARE"), words.count >= 6, let database = parseInteger(words[4]),
+            let byteCount = parseInteger(words[5]), byteCount >= 0
+        {
+            self = .share(database: Int(database), byteCount: Int(byteCount))
         } else if words[3].isWord("SERVES") {
             self = .serves(words[4].isWord("1"))
         } else if words[3].isWord("TIME"), let time = parseInteger(words[4]) {
@@ -44,13 +50,18 @@ package enum SourceNote {
         }
     }
 
-    static func command(size: Int) -> [UInt8] { command("SIZE", Array("\(size)".utf8)) }
+    /// - Parameter sizes: the bytes by database.
+    static func commands(sizes: [Int: Int]) -> [UInt8] {
+        let shares = sizes.sorted { $0.key < $1.key }.map { command("SHARE", Array("\($0)".utf8), Array("\($1)".utf8)) }
+        return shares.joined() + command("SIZE", Array("\(sizes.values.reduce(0, +))".utf8))
+    }
+
     static func command(serves: Bool) -> [UInt8] { command("SERVES", Array((serves ? "1" : "0").utf8)) }
     static func command(time: Int64) -> [UInt8] { command("TIME", Array("\(time)".utf8)) }
     static func command(flushed database: Int) -> [UInt8] { command("FLUSHED", Array("\(database)".utf8)) }
     static func command(library: [UInt8]) -> [UInt8] { command("LIBRARY", library) }
 
-    private static func command(_ name: String, _ value: [UInt8]) -> [UInt8] {
-        ChangeGroup.command(["CLUSTER", "SYNCSLOTS", "CAPA", name].map { Array($0.utf8) } + [value])
+    private static func command(_ name: String, _ values: [UInt8]...) -> [UInt8] {
+        ChangeGroup.command(["CLUSTER", "SYNCSLOTS", "CAPA", name].map { Array($0.utf8) } + values)
     }
 }

@@ -34,7 +34,7 @@ struct TransactionDrain {
         guard let offsets else {
             // A step logs the end of its record before it unlocks its partitions.
             migrations.core.onFirstWorker { $0.withPartitions($0.core.partitions.all) {} }
-            offsets = (storage.changeLog.lastChangeOffset, storage.appendOnlyFile.endOffset)
+            offsets = (storage.changeLog.lastDataChangeOffset, storage.appendOnlyFile.endOffset)
             migrations.replication.writeQuorum.askReplicas(migrations.replication, isRepeated: true)
             migrations.replication.flushReplicas()
             return false

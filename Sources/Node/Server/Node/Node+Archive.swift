@@ -6,6 +6,7 @@ internal import ApusCluster
 internal import ApusCoordination
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusStorage
 internal import Synchronization
 
 extension Node: ArchiverHost {
@@ -13,7 +14,9 @@ extension Node: ArchiverHost {
 
     package var confirmedOffset: Int64? { replication.writeQuorum.confirmedOffset }
 
-    package func requestConfirmation() { replication.writeQuorum.askReplicas(replication) }
+    package func requestConfirmation() {
+        replication.writeQuorum.askReplicas(replication, upTo: storage.changeLog.lastChangeOffset)
+    }
 
     package var definitionsVersion: Int {
         users.withLock { $0.version } &+ Int(truncatingIfNeeded: sharedState.table.withLock { $0.digest })

@@ -172,6 +172,7 @@ package final class Node: @unchecked Sendable {
         cluster?.configurationDidChange(configuration)
         warnOfOpenBus(configuration)
         storage.adopt(configuration, executor)
+        replication.caches.adopt(own: configuration.cacheDatabases.mask)
         replication.updateWriteRefusal(configuration)
         replication.updateRole(configuration)
     }

@@ -23,22 +23,34 @@ extension Node {
 extension Worker {
     /// Whether replies must wait now.
     ///
-    /// - Parameter usesData: whether any of the replies may show data (`Executor.hasUsedData`). Other replies, such as
-    ///   MOVED or that of PING, do not wait for replicas: a replica could not connect otherwise.
+    /// - Parameter content: replies without any, such as MOVED or that of PING, do not wait for replicas. A replica could
+    ///   not connect otherwise.
     @inline(__always)
-    func mustHoldReplies(usesData: @autoclosure () -> Bool) -> Bool { replyGate.isOn && isUnsafe(usesData: usesData()) }
+    func mustHoldReplies(with content: @autoclosure () -> ReplyContent) -> Bool {
+        replyGate.isOn && isUnsafe(content())
+    }
 
     /// The changes of a replica are safe on its primary.
     package var hasUnsavedChanges: Bool {
         replyGate.isDiskFailing && configuration.savesEachChange && !core.conditions.current.isReplica
     }
 
-    private func isUnsafe(usesData: Bool) -> Bool {
+    private func isUnsafe(_ content: ReplyContent) -> Bool {
         // An administrator must be able to look at a node whose disk hangs.
         let waitsForDisk =
             !replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
-            && (usesData || !node.isAppendOnlyFileStalling)
-        return waitsForDisk || usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
+            && (!content.isEmpty || !node.isAppendOnlyFileStalling)
+        return waitsForDisk || unconfirmedOffset(for: content) != nil
+    }
+
+    /// The offset that the replicas must confirm before replies leave; nil if these need not wait for them.
+    ///
+    /// Replies about caches alone never wait, and replies about data alone do not wait for the changes of caches.
+    private func unconfirmedOffset(for content: ReplyContent) -> Int64? {
+        guard content.contains(.data) else { return nil }
+        let log = node.storage.changeLog
+        let offset = content.contains(.caches) ? log.lastChangeOffset : log.lastDataChangeOffset
+        return node.replication.writeQuorum.isMissing(upTo: offset) ? offset : nil
     }
 
     /// Whether the late reply of a command only says that this node has lost the slot or cannot serve it, or answers an
@@ -53,17 +65,14 @@ extension Worker {
 
     /// Keeps the pending replies of a client until the changes before them are safe.
     ///
-    /// - Parameters:
-    ///   - usesData: as for `mustHoldReplies`. If it is false, the replies wait only for the disk.
-    ///   - followsOthers: whether older replies were pending before.
-    func hold(_ client: Client, usesData: Bool, followsOthers: Bool) {
+    /// - Parameter followsOthers: whether older replies were pending before.
+    func hold(_ client: Client, with content: ReplyContent, followsOthers: Bool) {
         // A replica holds replies only for its disk.
-        let waitsForReplicas = usesData && node.replication.writeQuorum.isMissing(node.storage.changeLog)
-        let log = waitsForReplicas ? node.storage.changeLog.lastChangeOffset : nil
+        let log = unconfirmedOffset(for: content)
         let file = node.storage.appendOnlyFile.holdsReplies ? node.storage.appendOnlyFile.endOffset : nil
         let deadline = executor.now + Int64(configuration.replicaWriteQuorumMilliseconds)
         replyGate.hold(client, fileOffset: file, logOffset: log, deadline: deadline, followsOthers: followsOthers)
-        node.replication.writeQuorum.askReplicas(node.replication)
+        node.replication.writeQuorum.askReplicas(node.replication, upTo: log ?? 0)
     }
 
     /// Whether the replies of a waiting client may leave.
@@ -93,9 +102,11 @@ extension Worker {
 
     package var openCommitPoint: CommitPoint? {
         let (log, file) = (node.storage.changeLog, node.storage.appendOnlyFile)
-        guard file.holdsReplies || node.replication.writeQuorum.isMissing(log) else { return nil }
+        guard file.holdsReplies || node.replication.writeQuorum.isMissing(upTo: log.lastDataChangeOffset) else {
+            return nil
+        }
         let deadline = executor.now + Int64(configuration.replicaWriteQuorumMilliseconds)
-        return CommitPoint(logOffset: log.lastChangeOffset, fileOffset: file.endOffset, deadline: deadline)
+        return CommitPoint(logOffset: log.lastDataChangeOffset, fileOffset: file.endOffset, deadline: deadline)
     }
 
     /// Unlike a reply, a message goes on waiting for a disk that has failed, and for replicas that are late.

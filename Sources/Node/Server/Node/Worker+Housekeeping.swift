@@ -141,7 +141,9 @@ extension Worker {
     /// Does unfinished work in an idle turn. Returns whether more can be done at once.
     func doIdleWork() -> Bool {
         let canContinue = !housekeeping.unfinished.isEmpty && continueMaintenance()
-        let isShort = executor.settings.hasColdValues && coolValues() || executor.evictor.reclaimInIdleTime()
+        let isShort =
+            executor.settings.hasColdValues && coolValues() || executor.evictor.reclaimInIdleTime()
+            || executor.databaseLimiter.reclaimInIdleTime()
         if housekeeping.areWorkspacesUnfinished { maintainWorkspaces() }
         return isShort || housekeeping.areWorkspacesUnfinished || canContinue
     }

@@ -19,6 +19,7 @@ extension Worker {
             feed(replica, on: client)
             if !client.isClosed { quorum.didFeed(client.id, with: bytes.lowerBound..<replica.offset) }
         }
+        if node.replication.caches.isPaceDue { node.replication.caches.pace(node.replication, at: executor.now) }
     }
 
     /// The milliseconds until a replica must get changes; nil if none can take any.

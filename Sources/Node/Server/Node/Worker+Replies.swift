@@ -27,11 +27,11 @@ extension Worker {
             return close(client)
         }
         client.keepPushes()
-        if mustHoldReplies(usesData: executor.hasUsedData) {
+        if mustHoldReplies(with: executor.replyContent) {
             let followsOthers = client.pending != nil
             client.keep(allOf: reply)
             reply.clear()
-            return hold(client, usesData: executor.hasUsedData, followsOthers: followsOthers)
+            return hold(client, with: executor.replyContent, followsOthers: followsOthers)
         }
         if mayWait, gainsFromWaiting(client) {
             client.keep(reply.unsent)
@@ -62,7 +62,7 @@ extension Worker {
         // The change may have to reach the disk or replicas first, and its messages the clients of other workers.
         if beforeChange, replyGate.isOn || node.workers.count > 1 { return 0 }
         guard let client = session as? Client, client.isPlain, !client.hasOutput, client.held == nil,
-            client.deferredPushes == nil, !client.isReplica, !client.sendsChanges, !mustHoldReplies(usesData: true)
+            client.deferredPushes == nil, !client.isReplica, !client.sendsChanges, !mustHoldReplies(with: .data)
         else { return 0 }
         // After an error, the whole reply takes the usual way, which closes the connection.
         let count = max(0, Socket.send(parts, to: client.file))

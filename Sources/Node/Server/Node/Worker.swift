@@ -235,12 +235,14 @@ extension Worker: ExecutorHost {
             return closeUnconfirmed(client, because: Self.unsavedText)
         }
         let followsOthers = client.hasOutput
-        let usesData = (client.lastCommand?.usesData ?? true) && !(replyGate.isOn && showsNoData(reply, to: client))
+        let content =
+            replyGate.isOn && showsNoData(reply, to: client)
+            ? [] : executor.content(ofLateReplyTo: client.lastCommand, in: client.database)
         client.keep(allOf: reply)
         pushDeferred(to: client)
         // WAIT must cover the changes that the command has made on another thread.
-        if usesData { client.changeOffset = node.storage.changeLog.lastChangeOffset }
-        if mustHoldReplies(usesData: usesData) { hold(client, usesData: usesData, followsOthers: followsOthers) }
+        if !content.isEmpty { client.changeOffset = node.storage.changeLog.lastChangeOffset }
+        if mustHoldReplies(with: content) { hold(client, with: content, followsOthers: followsOthers) }
         makeReady(client)
     }
 

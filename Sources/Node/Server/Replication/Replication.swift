@@ -92,6 +92,7 @@ package final class Replication: Sendable {
     package let cluster: ClusterPort?
     unowned let host: any ReplicationHost
     package let writeQuorum = WriteQuorum()
+    let caches: Caches
     /// The greatest offset that this replica confirms to its primary. It has a limit while it leaves its shard.
     let confirmationLimit = Atomic(Int64.max)
     private let state = Mutex(State())
@@ -105,6 +106,7 @@ package final class Replication: Sendable {
 
     init(_ storage: Storage, _ encryption: Encryption, _ cluster: ClusterPort?, host: any ReplicationHost) {
         (self.storage, self.encryption, self.cluster, self.host) = (storage, encryption, cluster, host)
+        caches = Caches(storage)
     }
 
     var core: Core { storage.core }
@@ -190,6 +192,12 @@ package final class Replication: Sendable {
             let separation = if let roster { roster.separation(of: replica.claim) } else { alone }
             return separation.map { ThriftyQuorum.Candidate(id: id, separation: $0) }
         }
+    }
+
+    /// The client ids of the `quorumCandidates` that have confirmed an offset after `time`.
+    func followers(heardAfter time: Int64) -> [Int64] {
+        let ids = quorumCandidates.map(\.id)
+        return state.withLock { state in ids.filter { state.replicas[$0]?.confirmedAt ?? .min > time } }
     }
 
     /// Whether a full copy for this replica must wait. One that stalls would fall behind again, and each copy slows the
@@ -283,6 +291,7 @@ package final class Replication: Sendable {
         serveReceivers(configuration, now: now)
         continueFailover(executor)
         slowDownWrites(executor)
+        caches.pace(self, at: now)
         if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0
             || core.conditions.current.awaitsReplicas
         {
@@ -330,20 +339,21 @@ package final class Replication: Sendable {
     /// wait for the write quorum instead, because clients do not retry after NOREPLICAS.
     func updateWriteRefusal(_ configuration: Configuration) {
         let now = Clock.steadyMilliseconds()
-        let hasReplicas = primary != nil || hasEnoughReplicas(configuration, now: now)
-        let waits = !hasReplicas && configuration.replicaWriteQuorum > 0 && now < state.withLock { $0.replicaWaitEnd }
+        let (isReplica, quorum) = (primary != nil, configuration.replicaWriteQuorum)
+        let hasGoodReplicas = isReplica || hasGoodReplicas(configuration, now: now)
+        let hasReplicas = hasGoodReplicas && (isReplica || quorum == 0 || offset(confirmedBy: quorum) != nil)
+        let waits = !hasReplicas && quorum > 0 && now < state.withLock { $0.replicaWaitEnd }
         let refusal = storage.writeRefusal(configuration) ?? (hasReplicas || waits ? nil : .tooFewReplicas)
-        let present = core.conditions.current
-        guard (present.writeRefusal, present.awaitsReplicas) != (refusal, waits) else { return }
-        core.conditions.change { ($0.writeRefusal, $0.awaitsReplicas) = (refusal, waits) }
+        let new = (refusal, waits, hasGoodReplicas && !hasReplicas)
+        guard core.conditions.read({ ($0.writeRefusal, $0.awaitsReplicas, $0.lacksOnlyQuorum) }) != new else { return }
+        core.conditions.change { ($0.writeRefusal, $0.awaitsReplicas, $0.lacksOnlyQuorum) = new }
     }
 
-    /// Whether writes are possible (`min-replicas-to-write`, `replica-write-quorum`).
-    private func hasEnoughReplicas(_ configuration: Configuration, now: Int64) -> Bool {
+    /// Whether `min-replicas-to-write` is met.
+    private func hasGoodReplicas(_ configuration: Configuration, now: Int64) -> Bool {
         // As in Redis, a lag of 0 switches the check off.
         let needed = configuration.minReplicasMaxLagSeconds == 0 ? 0 : configuration.minReplicasToWrite
-        return (needed == 0 || countGood(within: configuration.minReplicasMaxLagSeconds, now: now) >= needed)
-            && (configuration.replicaWriteQuorum == 0 || offset(confirmedBy: configuration.replicaWriteQuorum) != nil)
+        return needed == 0 || countGood(within: configuration.minReplicasMaxLagSeconds, now: now) >= needed
     }
 
     // MARK: The primary

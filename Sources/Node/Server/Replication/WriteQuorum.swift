@@ -19,6 +19,8 @@ package final class WriteQuorum: Sendable {
     private let confirmed = Atomic<Int64>(.max)
     /// The offset up to which the replicas were last asked to confirm the changes.
     private let asked = Atomic<Int64>(0)
+    /// The greatest offset for which someone waits although only changes of caches may be missing.
+    private let wanted = Atomic<Int64>(0)
     /// No other lock is taken while it is locked.
     private let thrift = Mutex(ThriftyQuorum())
 
@@ -47,12 +49,13 @@ package final class WriteQuorum: Sendable {
     /// here.
     package func admits(replicaKnowing epoch: UInt64?) -> Bool { !isYielding && (!isOn || epoch ?? .max >= shardEpoch) }
 
-    var isOn: Bool { size.load(ordering: .relaxed) > 0 }
+    var replicaCount: Int { size.load(ordering: .relaxed) }
+    var isOn: Bool { replicaCount > 0 }
 
-    /// Whether replies must wait, because too few replicas are known to have the last change.
-    func isMissing(_ log: ChangeLog) -> Bool {
+    /// Whether too few replicas are known to have the changes before `offset`, so that replies about them must wait.
+    func isMissing(upTo offset: Int64) -> Bool {
         let waits = size.load(ordering: .acquiring) > 0 || demotedWorkerCount.load(ordering: .acquiring) > 0
-        return waits && !hasConfirmed(log.lastChangeOffset)
+        return waits && !hasConfirmed(offset)
     }
 
     /// Keeps holding replies until each worker has ended its present run. Call this before the role changes.
@@ -82,6 +85,7 @@ package final class WriteQuorum: Sendable {
         } else if old == 0, new > 0 {
             // A new primary does not know which of its changes the other replicas have.
             confirmed.store(0, ordering: .releasing)
+            wanted.store(0, ordering: .relaxed)
             thrift.withLock { $0 = ThriftyQuorum() }
         }
     }
@@ -118,15 +122,19 @@ package final class WriteQuorum: Sendable {
 
     /// Asks the replicas to confirm the last changes at once. Otherwise they do so once per second.
     ///
+    /// - Parameter offset: the changes before it need their quorum even if they are those of caches.
     /// - Parameter isRepeated: whether to ask even if too few replicas have answered the last REPLCONF GETACK.
-    func askReplicas(_ replication: Replication, isRepeated: Bool = false) {
-        let end = replication.storage.changeLog.lastChangeOffset
-        guard isMissing(replication.storage.changeLog), isRepeated || hasConfirmed(asked.load(ordering: .relaxed))
-        else { return }
+    func askReplicas(_ replication: Replication, upTo offset: Int64 = 0, isRepeated: Bool = false) {
+        let log = replication.storage.changeLog
+        if offset > log.lastDataChangeOffset { wanted.max(offset, ordering: .relaxed) }
+        let end = log.lastChangeOffset
+        // After a new history, the log may end before an offset that was wanted earlier.
+        let needed = max(log.lastDataChangeOffset, min(end, wanted.load(ordering: .relaxed)))
+        guard isMissing(upTo: needed), isRepeated || hasConfirmed(asked.load(ordering: .relaxed)) else { return }
         asked.store(end, ordering: .relaxed)
-        let (offset, now) = (replication.storage.changeLog.appendQuestion(), Clock.steadyMicroseconds())
-        thrift.withLock { $0.didAsk(upTo: offset, at: now) }
-        replication.core.wake(workers: replication.storage.changeLog.readingWorkers)
+        let (questionEnd, now) = (log.appendQuestion(), Clock.steadyMicroseconds())
+        thrift.withLock { $0.didAsk(upTo: questionEnd, at: now) }
+        replication.core.wake(workers: log.readingWorkers)
     }
 
     // MARK: Feeding

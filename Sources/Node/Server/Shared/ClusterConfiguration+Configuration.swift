@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 package import ApusConfiguration
+internal import ApusProtocol
 internal import ApusSystem
 
 extension ClusterConfiguration {
@@ -34,6 +35,7 @@ extension ClusterConfiguration {
         autopilot.balancingDelay = .seconds(configuration.autopilot.balancingSeconds)
         autopilot.replacesSickPrimaries = configuration.autopilot.replacesSickPrimaries
         allowsCrossSlot = configuration.singleShard.allowsCrossSlot
+        cacheDatabases = configuration.cacheDatabases.mask
         sentinelName = configuration.singleShard.sentinelName
         let interval = configuration.clusterPingIntervalMilliseconds
         pingInterval = interval > 0 ? .milliseconds(interval) : nil

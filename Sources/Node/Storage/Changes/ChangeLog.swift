@@ -42,6 +42,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         /// That of the `ReplaySettings`.
         var settingsRecord: [UInt8]?
         var unlogged = UnloggedChanges()
+        var caches: DatabaseMask = []
 
         /// Whether anything needs the changes.
         var isNeeded: Bool { isKept || isFileOn || migrationCount > 0 }
@@ -83,6 +84,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     private let state = Mutex(State())
     private let endCounter = Atomic<Int64>(0)
     private let lastChange = Atomic<Int64>(0)
+    private let lastDataChange = Atomic<Int64>(0)
     /// The workers that send changes to replicas, as bits.
     private let readingWorkerBits = Atomic<UInt64>(0)
 
@@ -95,6 +97,8 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     /// The offset after the last change of the data, without later messages such as PING. On a replica, these messages
     /// count as changes.
     package var lastChangeOffset: Int64 { lastChange.load(ordering: .acquiring) }
+    /// The same without the changes of caches.
+    package var lastDataChangeOffset: Int64 { lastDataChange.load(ordering: .acquiring) }
     package var history: ReplicationHistory { state.withLock { $0.history } }
     package var readingWorkers: UInt64 { readingWorkerBits.load(ordering: .relaxed) }
 
@@ -117,6 +121,14 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package var pressure: Double {
         state.withLock { Double($0.end - ($0.readers.values.min() ?? $0.end)) / Double($0.limit) }
     }
+
+    /// The bytes that each of these replicas has yet to get. Those that the log has dropped are left out.
+    package func lags(of ids: [Int64]) -> [Int64] {
+        state.withLock { state in ids.compactMap { state.readers[$0] }.map { state.end - $0 } }
+    }
+
+    /// The lag at which a replica is dropped, in bytes.
+    package var lagLimit: Int { state.withLock { $0.limit } }
 
     /// Whether the end of the log matches the data when a worker has locked all partitions. On a replica, the first
     /// worker logs commands only after it has unlocked their partitions.
@@ -143,18 +155,22 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         host.movingKeys(ofSpanning: command, in: database)
     }
 
-    package func record(_ effects: Effects) {
+    package func record(_ effects: Effects) { record(effects, caches: nil) }
+    package func record(ofCaches effects: Effects) { record(effects, caches: effects.databases) }
+
+    /// - Parameter caches: the databases of the effects, if the worker takes all of them for caches.
+    private func record(_ effects: Effects, caches: DatabaseMask?) {
         guard !isReplayingOwnFile.load(ordering: .relaxed) else { return }
         if isMovingSlots { host.recordForMigrations(effects) }
         if let (database, bytes) = effects.singleCommand, !AOFFormat.isRule(bytes) {
             let change = Changes(bytes: bytes, firstDatabase: database, lastDatabase: database)
-            return record(change, inFile: change)
+            return record(change, inFile: change, caches: caches)
         }
         let group = ChangeGroup(effects, for: .replicas)
-        guard !effects.areForAll || group.hasRule else { return record(group) }
+        guard !effects.areForAll || group.hasRule else { return record(group, caches: caches) }
         var saved = ChangeGroup(effects, for: .file)
         saved.nameFormat()
-        group.withChanges { changes in saved.withChanges { record(changes, inFile: $0) } }
+        group.withChanges { changes in saved.withChanges { record(changes, inFile: $0, caches: caches) } }
         guard effects.hidesChange else { return }
         state.withLock { state in
             // An extraction warns of it, if the next timeline is not due yet.
@@ -165,10 +181,12 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         breakTimelineIfDue()
     }
 
-    func record(_ group: ChangeGroup) { group.withChanges { record($0, inFile: $0) } }
+    func record(_ group: ChangeGroup, caches: DatabaseMask? = nil) {
+        group.withChanges { record($0, inFile: $0, caches: caches) }
+    }
 
     /// Appends `replicated` for the replicas, and `saved` to the append-only file.
-    private func record(_ replicated: Changes, inFile saved: Changes) {
+    private func record(_ replicated: Changes, inFile saved: Changes, caches: DatabaseMask?) {
         state.withLock { state in
             if state.isKept, !state.followsPrimary, !replicated.bytes.isEmpty {
                 if state.marker != nil { markIfDue(&state) }
@@ -177,10 +195,15 @@ package final class ChangeLog: ChangeRecorder, Sendable {
                 }
                 append(replicated.bytes, to: &state)
                 (state.database, state.mustSelect) = (replicated.lastDatabase, false)
-                lastChange.store(state.end, ordering: .releasing)
+                noteChange(endingAt: state.end, isOfCaches: caches?.isSubset(of: state.caches) == true)
             }
             if state.isFileOn, !saved.bytes.isEmpty { file.record(saved, endingAt: state.position) }
         }
+    }
+
+    private func noteChange(endingAt offset: Int64, isOfCaches: Bool = false) {
+        lastChange.store(offset, ordering: .releasing)
+        if !isOfCaches { lastDataChange.store(offset, ordering: .releasing) }
     }
 
     /// Notes the present position in the append-only file. Since the last change, replicas may have got a PING.
@@ -219,7 +242,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         state.withLock { state in
             append(bytes, to: &state)
             state.database = database
-            lastChange.store(state.end, ordering: .releasing)
+            noteChange(endingAt: state.end)
         }
     }
 
@@ -483,7 +506,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             (state.end, state.isKept, state.followsPrimary) = (offset, true, true)
         }
         endCounter.store(offset, ordering: .releasing)
-        lastChange.store(offset, ordering: .releasing)
+        noteChange(endingAt: offset)
         executor.record(to: self)
     }
 
@@ -495,7 +518,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             state.mustSelect = true
         }
         endCounter.store(offset, ordering: .releasing)
-        lastChange.store(offset, ordering: .releasing)
+        noteChange(endingAt: offset)
         executor.record(to: self)
     }
 
@@ -533,6 +556,13 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         }
         isMigrating.store(count > 0, ordering: .relaxed)
         executor.record(to: isNeeded ? self : nil)
+    }
+
+    /// If a database stops being a cache, all earlier changes count as changes of data.
+    package func setCaches(_ caches: DatabaseMask) {
+        state.withLock { state in
+            if !exchange(&state.caches, with: caches).isSubset(of: caches) { noteChange(endingAt: lastChangeOffset) }
+        }
     }
 
     func setLimits(backlogByteCount: Int, replicaLimit: Int) {

@@ -28,6 +28,32 @@ package struct InfoFields: Sendable {
         return counts
     }
 
+    package struct DatabaseMemory: Sendable {
+        package let usedBytes: Int
+        package let unevictableBytes: Int
+        /// `database-maxmemory`; nil if there is none.
+        package let limit: Int?
+    }
+
+    /// By the numbers of the databases that have keys or a limit. Only Apus 1.4 and later tell.
+    package var databaseMemory: [Int: DatabaseMemory] {
+        var databases: [Int: DatabaseMemory] = [:]
+        for (name, value) in values where name.hasPrefix("memory_db") {
+            guard let database = Int(name.dropFirst("memory_db".count)) else { continue }
+            func figure(_ name: String) -> Int {
+                let pair = value.split(separator: ",").first { $0.hasPrefix(name + "=") }
+                return pair.map { max(0, Self.bounded($0.dropFirst(name.count + 1))) } ?? 0
+            }
+            let limit = figure("limit_per_shard")
+            databases[database] = DatabaseMemory(
+                usedBytes: figure("used_bytes"),
+                unevictableBytes: figure("unevictable_bytes"),
+                limit: limit > 0 ? limit : nil
+            )
+        }
+        return databases
+    }
+
     package var keyCount: Int { keyCounts.values.reduce(0, +) }
 
     /// Such as `Apus 1.0.0`.

@@ -9,7 +9,7 @@ extension CopyTarget {
     ///
     /// - Parameter indexBytes: the memory of the indexes on each primary; nil if it is not known.
     /// - Returns: a sentence that compares the sizes.
-    func require(_ inventory: Inventory, indexBytes: [NodeID: Int]?) throws -> String {
+    mutating func require(_ inventory: Inventory, indexBytes: [NodeID: Int]?) throws -> String {
         try require(databases: inventory.databases)
         if !inventory.libraries.isEmpty { try rights.requireOnAll([["FUNCTION", "LOAD", "REPLACE", ""]]) }
         try require(inventory.definitions)
@@ -31,7 +31,6 @@ extension CopyTarget {
             guard keyBytes > 0 else { continue }
             // Tables grow in steps, and the requests wait in buffers.
             var needed = keyBytes + keyBytes / 20 + 2 * inventory.largestPayloadByteCount + min(keyBytes, 1 << 20)
-            // A node does not know the memory of each database.
             let isEmptied = flushes && options.databases.keyCount(inTarget: owner.info) == owner.info.keyCount
             let givesWay = options.allowsEvictions && !mayLoseKeys && policy != "noeviction"
             let freed = min(
@@ -61,6 +60,7 @@ extension CopyTarget {
             totalRoom = totalRoom.map { $0 + room }
             isFull = isFull || owner.info.freeByteCount < 0
         }
+        overflowingDatabases = try requireRoomInDatabases(for: inventory)
         let indexTotal = indexBytes?.values.reduce(0, +)
         var text = "The data need about \(byteText(inventory.byteCount + (indexTotal ?? 0)))"
         if hasIndexes { text += indexTotal.map { ", with \(byteText($0)) for indexes" } ?? " without their indexes" }
@@ -144,7 +144,7 @@ extension CopyTarget {
     }
 
     /// The share of these keys that the cluster has already.
-    private func presentShare(of keys: some Collection<Key>) throws -> Double {
+    func presentShare(of keys: some Collection<Key>) throws -> Double {
         guard keyCount(in: survey) > 0, !keys.isEmpty else { return 0 }
         let sample = Array(keys.prefix(1000))
         let replies = try KeyWriter(entry: cluster.entry, cluster.access).read(sample) { [["EXISTS", $0]] }

@@ -12,6 +12,8 @@ struct CopyTarget: Sendable {
     let options: CopyOptions
     let rights: TargetRights
     let indexKeeper: IndexKeeper
+    /// The databases that will evict keys at their own limit. `require` finds them.
+    var overflowingDatabases: Set<Int> = []
 
     init(_ cluster: RemoteCluster, _ options: CopyOptions) throws {
         self.cluster = cluster
@@ -38,14 +40,14 @@ struct CopyTarget: Sendable {
     /// Whether copied keys may be evicted. For protected databases, only other keys give way.
     var mayLoseKeys: Bool {
         let isProtected = survey.owners.allSatisfy { options.databases.targets.allSatisfy($0.protects) }
-        return options.allowsEvictions && (options.databases.isWhole || !isProtected)
+        return options.allowsEvictions && (options.databases.isWhole || !isProtected) || !overflowingDatabases.isEmpty
     }
     var deletesKeys: Bool { flushes && keyCount(in: survey) > 0 }
     private var dropsIndexes: Bool { flushes && options.databases.source(of: 0) != nil }
 
     var hasMemoryLimit: Bool { survey.owners.contains { $0.info.number("maxmemory") > 0 } }
     /// Whether a copy deletes keys, or could evict some.
-    var isAtRisk: Bool { deletesKeys || hasMemoryLimit }
+    var isAtRisk: Bool { deletesKeys || hasMemoryLimit || hasDatabaseLimit }
 
     var plan: [String] {
         guard deletesKeys else { return [] }
@@ -60,7 +62,10 @@ struct CopyTarget: Sendable {
         let place = options.databases.isWhole ? "" : " in \(options.databases.targetText)"
         let kept =
             "The cluster has \(counted(keyCount(in: survey), "key"))\(place). Those with the same name are replaced, and the others stay; --flush deletes them."
-        return (flushes || keyCount(in: survey) == 0 ? [] : [kept])
+        let evicting = overflowingDatabases.sorted().map {
+            "Database \($0) exceeds its database-maxmemory with these keys, and evicts some. So they are not compared."
+        }
+        return (flushes || keyCount(in: survey) == 0 ? [] : [kept]) + evicting
             + (rights.mayVerify
                 ? [] : ["This user may not read keys with DUMP, so the copied values cannot be verified."])
     }
@@ -96,7 +101,7 @@ struct CopyTarget: Sendable {
         }
         if dropsIndexes { try cluster.dropIndexes(on: survey.owners) }
         if let inventory { try adopt(inventory.definitions, replacesUnknown: true) }
-        return TargetWatch(cluster, since: survey, allowingEvictions: options.allowsEvictions)
+        return TargetWatch(cluster, since: survey, allowingEvictions: options.allowsEvictions || mayLoseKeys)
     }
 
     static func wholeSurvey(of cluster: RemoteCluster) throws -> Survey {

@@ -13,7 +13,7 @@ extension RemoteCluster {
         copiesUsers: Bool = false,
         _ reporter: any Reporter
     ) throws -> Change {
-        let target = try CopyTarget(self, options)
+        var target = try CopyTarget(self, options)
         let source = try ImportSource(address, sourceAccess, into: target.survey, options)
         try target.require(databases: source.databases)
         try target.rights.requireOnAll(options.flushes ? [] : [["SCAN", 0]])
@@ -42,7 +42,7 @@ extension RemoteCluster {
                 "Copy \(counted(source.keyCount, "key")) from \(servers) (\(source.product)).",
                 "Follow the changes of the source.",
             ] + (target.verifies ? ["Compare all keys with the source when it gets no more writes."] : [])
-        var change = Change(plan: (users?.plan ?? []) + target.plan + steps) { [self] reporter in
+        var change = Change(plan: (users?.plan ?? []) + target.plan + steps) { [self, target] reporter in
             try users?.create(in: self)
             var present: Set<Key> = []
             if !target.flushes { try forEachBatchOfKeys(in: options.databases) { present.formUnion($0) } }

@@ -12,6 +12,8 @@ struct Inventory: Sendable {
     /// The memory of each slot's keys on a node of Apus. All slots here are those of the target.
     private(set) var slotBytes = [Int](repeating: 0, count: slotCount)
     private(set) var slotKeyCounts = [Int](repeating: 0, count: slotCount)
+    /// The same as `slotBytes` for each database, by slot.
+    private(set) var databaseBytes: [Int: [Int: Int]] = [:]
     private(set) var cold = ColdInventory()
     private(set) var expiredCount = 0
     /// Whether a key has no expiry.
@@ -78,6 +80,7 @@ struct Inventory: Sendable {
         for part in try parts.map({ try $0.get() }) {
             slotBytes = zip(slotBytes, part.slotBytes).map(+)
             slotKeyCounts = zip(slotKeyCounts, part.slotKeyCounts).map(+)
+            databaseBytes.merge(part.databaseBytes) { $0.merging($1, uniquingKeysWith: +) }
             cold.merge(part.cold)
             expiredCount += part.expiredCount
             hasPermanentKey = hasPermanentKey || part.hasPermanentKey
@@ -121,6 +124,7 @@ struct Inventory: Sendable {
             }
             if stored.expiry ?? .max > now {
                 inventory.slotBytes[slot] += byteCount
+                inventory.databaseBytes[key.database, default: [:]][slot, default: 0] += byteCount
                 inventory.cold.add(footprint, to: slot)
                 inventory.slotKeyCounts[slot] += 1
             } else {

@@ -28,7 +28,7 @@ extension RemoteCluster {
                 try SnapshotFile("\(paths[0])/\($0.file)", of: $0, options, selection)
             }
             ?? paths.map { try SnapshotFile($0, options, selection) }
-        let target = try CopyTarget(self, options)
+        var target = try CopyTarget(self, options)
         @Sendable func tally(_ title: String, _ reporter: any Reporter) -> ProgressCounter {
             ProgressCounter(title: title, total: files.reduce(0) { $0 + $1.byteCount }, unit: "bytes", reporter)
         }
@@ -52,7 +52,7 @@ extension RemoteCluster {
             try target.plan(for: inventory.definitions)
             + ["Restore about \(keys) of \(parts) into \(counted(target.survey.owners.count, "shard"))."]
             + (target.verifies ? ["Compare all keys with the backup."] : [])
-        var change = Change(plan: (users?.plan ?? []) + target.plan + steps) { [self, users] reporter in
+        var change = Change(plan: (users?.plan ?? []) + target.plan + steps) { [self, target, users] reporter in
             try users?.create(in: self)
             var watch = try target.prepare(for: inventory, reporter)
             let restoring = tally("Restoring", reporter)

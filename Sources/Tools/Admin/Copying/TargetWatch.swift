@@ -32,8 +32,10 @@ struct TargetWatch: Sendable {
             }
             let count = node.info.number("evicted_keys") - owner.info.number("evicted_keys")
             if count > 0, !allowsEvictions {
+                let limits =
+                    node.info.databaseMemory.values.contains { $0.limit != nil } ? " or a database-maxmemory" : ""
                 throw AdminError(
-                    "\(owner.address) has reached its maxmemory, and has evicted \(counted(count, "key")). Raise that limit, or add shards."
+                    "\(owner.address) has reached its maxmemory\(limits), and has evicted \(counted(count, "key")). Raise that limit, or add shards."
                 )
             }
             guard node.isUp, node.line.slots.isEmpty else { continue }

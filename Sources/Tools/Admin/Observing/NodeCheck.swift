@@ -159,11 +159,15 @@ struct NodeCheck {
                 "runs only now and then, so its commands wait.",
                 handOver + "Give its machine more processor time or memory, and look for swapping and for CPU limits."
             )
-        case .outOfMemory:
-            (
-                "refuses writes (OOM), because it has reached maxmemory and can evict no key.",
-                "Delete keys, add a shard, or choose another `maxmemory-policy`. If the machines have room, run "
-                    + "\(settingCall("maxmemory", max(greatest("used_memory") / 2 * 3, greatest("maxmemory"))))."
+        case .outOfMemory, .nearlyFull:
+            MemoryAdvice(node, survey).aboutNode(
+                isFull: kind == .outOfMemory,
+                largerLimit: max(greatest("used_memory") / 2 * 3, greatest("maxmemory"))
+            )
+        case .fullDatabase, .nearlyFullDatabase:
+            MemoryAdvice(node, survey).aboutDatabase(
+                isFull: kind == .fullDatabase,
+                limits: setting("database-maxmemory")
             )
         case .tooFewReplicas: lackOfReplicas
         case .loading: ("refuses commands (LOADING), because it loads its data.", "Wait until it has finished.")

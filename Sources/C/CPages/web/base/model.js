@@ -44,7 +44,8 @@
  * @typedef {{role: string, source: string, lagSeconds?: number, error?: string}} Standby
  * @typedef {{ageSeconds?: number}} Archive The age is that of the newest time that can be restored.
  * @typedef {{kind: string, severity: string, text: string, remedy: string}} Finding
- * @typedef {{number: number, keys: number, slot?: number, shard?: string, isProtected: boolean}} Database
+ * @typedef {{number: number, keys: number, bytes?: number, limit?: number, slot?: number, shard?: string,
+ *   isProtected: boolean, isCache: boolean}} Database
  * @typedef {{slotCount: number, slots: Range[], nodes: Status[]}} ShardStatus
  * @typedef {{state: string, coveredSlots: number, keys: number, shards: ShardStatus[], findings: Finding[],
  *   autopilot?: Autopilot, archive?: Archive, standby?: Standby, coldValues?: ColdValues,

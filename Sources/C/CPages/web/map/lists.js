@@ -138,13 +138,16 @@ export function timeline(journal, showsHandshakes) {
 
 /** @param {import("../base/model.js").Database[]} databases */
 export function databaseTable(databases) {
-  const rows = databases.map(({ number, keys, slot, shard, isProtected }) => [
-    String(number),
-    slot === undefined ? "all" : (shard ?? "none"),
-    isProtected ? "yes" : "no",
-    count(keys),
+  const rows = databases.map((database) => [
+    String(database.number),
+    database.slot === undefined ? "all" : (database.shard ?? "none"),
+    database.isProtected ? "yes" : "no",
+    database.isCache ? "yes" : "no",
+    count(database.keys),
+    database.bytes === undefined ? "unknown" : bytes(database.bytes),
+    database.limit === undefined ? "none" : bytes(database.limit),
   ]);
-  return table(["Database", "Shard", "Protected from eviction", "#Keys"], rows);
+  return table(["Database", "Shard", "Protected from eviction", "Cache", "#Keys", "#Memory", "#Limit per shard"], rows);
 }
 
 /**

@@ -78,7 +78,9 @@ export function mapPage(watch, signal) {
     update(eventList, timeline(journal, handshakes.checked));
     update(nodes, nodeTable(cluster, filter.value.trim().toLowerCase()));
     const { databases = [] } = cluster;
-    databaseCard.hidden = databases.every(({ number, isProtected }) => number === 0 && !isProtected);
+    databaseCard.hidden = databases.every(
+      ({ number, isProtected, isCache, limit }) => number === 0 && !isProtected && !isCache && limit === undefined,
+    );
     update(databaseList, !databaseCard.hidden && databaseTable(databases));
   }
 
