@@ -35,12 +35,6 @@ def _known(summary: str, faults: str, features: str = "", **symptoms: str) -> Kn
 
 
 KNOWN_FAULTS = (
-    # Moves
-    _known(
-        "A replica that is promoted just after a move keeps the keys of the moved slots, so its drain does not end.",
-        "remove-shard at-move",
-        recovery=r"after 120 s, .* have not left; .* is draining, and still has keys, although it has no slot\.'}",
-    ),
     # Recovery
     _known(
         "The loss is not noticed if all nodes of a shard restart without their data files.",
