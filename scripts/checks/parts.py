@@ -56,7 +56,7 @@ LOCKSTEP_TWICE = step("lockstep-twice", "lockstep --runs 1 --twice --with standb
 #: Without each of these protections, the checks must find faults. The runs end as soon as they have.
 LOCKSTEP_CONTROLS = [
     step(f"lockstep-{control}", f"lockstep --control {control}", "^lockstep ")
-    for control in ("quorum", "order", "reservations", "ages")
+    for control in ("quorum", "order", "reservations", "ages", "cache")
 ]
 CHAOS = step("chaos", "chaos", "^chaos ", CHAOS_CLUSTER)
 #: These runs in real time have what lockstep lacks: real sockets, threads side by side, direct reads of the tier, and

@@ -32,6 +32,8 @@ class Feature(StrEnum):
     LULLS = "lulls"
     #: A full copy passes through a file on the primary, and the replica keeps its old data until it has loaded it.
     OTHER_COPIES = "other-copies"
+    CACHE_DATABASES = "cache-databases"
+    DATABASE_MAXMEMORY = "database-maxmemory"
 
 
 #: The share of the seeds that draw a feature, if it is not a half. A feature also brings those that it needs.
@@ -47,6 +49,7 @@ FEATURE_SHARES = {
     Feature.MESSAGES: 0.33,
     Feature.LULLS: 0.2,
     Feature.OTHER_COPIES: 0.33,
+    Feature.DATABASE_MAXMEMORY: 0.33,
 }
 
 
@@ -93,6 +96,7 @@ class Fault(StrEnum):
     BLACKOUT = "blackout"
     KILL_PRIMARIES = "kill-primaries"
     MINORITY = "minority"
+    LAG_AND_KILL = "lag-and-kill"
     STOP = "stop"
     HANG = "hang"
     LIMP = "limp"
@@ -123,6 +127,7 @@ class Control(StrEnum):
     ORDER = "order"
     RESERVATIONS = "reservations"
     AGES = "ages"
+    CACHE = "cache"
 
 
 def _named(names: str) -> frozenset[Fault]:
@@ -176,7 +181,7 @@ BARS: dict[Feature, frozenset[Feature | Fault]] = {
     Feature.ONE_REPLICA: frozenset({Feature.NO_REPLICAS, Fault.LOSE_MAJORITY}),
     Feature.NO_REPLICAS: _named(
         "failover replace-node renew-shard forget lose-majority wipe lose-files old-files minority resync "
-        "at-election at-rejoin at-copy"
+        "lag-and-kill at-election at-rejoin at-copy"
     ),
     # The server of the consumer would let keys expire by its own clock.
     Feature.EXPIRY: _named("consume"),

@@ -26,8 +26,9 @@ def _in_history(*kinds: Kind) -> tuple[str, ...]:
 
 
 TRIALS = {
-    Control.QUORUM: Trial("lists", "partition " * 4, (f"{Check.WRITES}: the acknowledged", *_in_history(Kind.LOST))),
+    Control.QUORUM: Trial("lists", "lag-and-kill", (f"{Check.WRITES}: the acknowledged", *_in_history(Kind.LOST))),
     Control.ORDER: Trial("none", "none", (f"{Check.ORDER}: ",)),
     Control.RESERVATIONS: Trial("transactions", "none", _in_history(*ISOLATION)),
     Control.AGES: Trial("transactions", "none", _in_history(Kind.UNBALANCED)),
+    Control.CACHE: Trial("cache-databases", "lag-and-kill", (f"{Check.CACHES}: the acknowledged",)),
 }

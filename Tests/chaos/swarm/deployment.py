@@ -3,11 +3,12 @@
 import itertools
 import os
 import ssl
+from collections.abc import Iterable
 
 from servers import Server
 from settings import PORT, SHARD_COUNT, Shape, host_of
 from swarm.catalog import Control, Feature
-from swarm.draw import Draw
+from swarm.draw import KB, Draw
 from swarm.tool import Tool
 from wire import Closed, Wire
 from worlds.world import World
@@ -16,6 +17,12 @@ STANDBY_SHAPE = Shape(shard_count=2, replica_count=2, group=2)
 HIDDEN_FLUSHDB = "FLUSHDB-HIDDEN"
 #: With the feature `placement`, each of these is on one shard, and protected from eviction.
 QUEUE_DATABASES = "8-15"
+#: With the feature `database-maxmemory`, these two have a limit. The second is protected from eviction.
+EVICTING_DATABASE, REFUSING_DATABASE = 4, 7
+DATABASE_LIMIT_BYTES = 128 * KB
+#: With the feature `cache-databases`, these are always caches, and the changing one is a cache now and then.
+CACHE_DATABASES = (3, EVICTING_DATABASE, 12)
+CHANGING_DATABASE = 6
 #: `./test cold` sets these.
 FURTHER_OPTIONS = os.environ.get("APUS_TEST_OPTIONS", "").split()
 
@@ -145,6 +152,11 @@ class Deployment:
             directives["cluster-node-timeout"] = 15_000  # See `Site.form`.
         queues = QUEUE_DATABASES if Feature.PLACEMENT in draw else ""
         directives |= {"single-shard-databases": queues, "noeviction-databases": queues}
+        if Feature.CACHE_DATABASES in draw:
+            directives["cache-databases"] = words_of(CACHE_DATABASES)
+        if Feature.DATABASE_MAXMEMORY in draw:
+            directives["database-maxmemory"] = f"{EVICTING_DATABASE},{REFUSING_DATABASE} {DATABASE_LIMIT_BYTES}"
+            directives["noeviction-databases"] = f"{REFUSING_DATABASE} {queues}".strip()
         if Feature.ARCHIVE in draw:
             interval = f"{sizes.upload_milliseconds}ms"
             directives |= {"archive-interval": interval, "archive-spool-size": draw.spool_bytes}
@@ -159,6 +171,10 @@ class Deployment:
         if Feature.EVICTION in draw:
             directives["maxmemory-policy"] = sizes.eviction_policy
         return [str(self.file), *options_of(directives), *self.storage_options(), *FURTHER_OPTIONS]
+
+
+def words_of(databases: Iterable[int]) -> str:
+    return " ".join(map(str, sorted(databases)))
 
 
 def options_of(directives: Directives) -> list[str]:

@@ -21,6 +21,10 @@ class Check(StrEnum):
     MEMORY = "memory"
     TRACKING = "tracking"
     STANDBY = "standby"
+    #: The promises that are left in a cache database.
+    CACHES = "caches"
+    #: Each database keeps to its `database-maxmemory`.
+    LIMITS = "limits"
     #: The recorded requests of the features `lists`, `transactions`, `messages` and `search`.
     HISTORY = "history"
     #: Healthy shards take writes, and a shard gets over a sick primary.

@@ -41,7 +41,9 @@ class Write:
 
 
 class Ledger:
-    def __init__(self) -> None:
+    def __init__(self, may_lose: bool = False) -> None:
+        """With `may_lose`, an acknowledged write may be absent, but only as a whole."""
+        self._may_lose = may_lose
         self._writes: list[Write] = []
         self._evictable_until = -math.inf
 
@@ -78,4 +80,4 @@ class Ledger:
         if any(counts):
             return "is torn"
         is_due = write.outcome is Outcome.ACKNOWLEDGED and write.ended < moment - MARGIN_SECONDS
-        return "is missing" if is_due else None
+        return "is missing" if is_due and not self._may_lose else None

@@ -21,7 +21,9 @@ from swarm.checks.inspection import Expectation, Inspection, ballast_in
 from swarm.checks.memory import MemoryWatch
 from swarm.clients import ballast, documents, forms
 from swarm.clients.cache import Cache
+from swarm.clients.cache_databases import CacheRound
 from swarm.clients.client import Client, running
+from swarm.clients.limited_databases import LimitRound
 from swarm.clients.pipelines import PipelineReader, Pipelines, PipelineWriter
 from swarm.clients.random_commands import RandomCommands
 from swarm.clients.tokens import TokenWriter
@@ -63,11 +65,14 @@ class Rounds:
         self._last_writer = PipelineWriter(site, "last", self._pipelines, ledger)
         self._clients: list[Client] = [self._ballast, self._random_commands]
         self._clients += [self._pipeline_writer, PipelineReader(site, self._pipelines)]
-        # Without the quorum, only a writer on the gateway of the primary that is cut off loses a write. Two seldom are.
-        further = [f"writer{number}" for number in range(14 if site.draw.control is Control.QUORUM else 0)]
+        # In the control, some writer must use a gateway that still reaches the primary.
+        further = [f"writer{number}" for number in range(4 if site.draw.control is Control.QUORUM else 0)]
         self._clients += [TokenWriter(site, name, ledger) for name in ("first", "second", *further)]
         self._clients += [self._cache] if self._cache else []
         self._clients += [documents.DocumentWriter(site)] if Feature.SEARCH in site.draw else []
+        #: These two have new clients in each round.
+        self._caches: CacheRound | None = None
+        self._limits: LimitRound | None = None
         self._histories = Histories(site)
         self._definitions = Definitions(site)
         self._ballast_digests = self._load()
@@ -86,10 +91,20 @@ class Rounds:
         self._pipelines.clear()
         # An abandoned pipeline may still run after the clients have stopped, and some operations need data at rest.
         self._pipeline_writer.hang_up_share = 0 if faults.operation in WITHOUT_CLIENTS else HANG_UP_SHARE
+        if Feature.DATABASE_MAXMEMORY in site.draw:
+            self._limits = LimitRound(site, self._played.total(), faults)
+        if Feature.CACHE_DATABASES in site.draw:
+            self._caches = CacheRound(site, self._played.total(), faults, self._new_chance())
         span = self._cause(faults)
+        for client in self._clients_of_round:
+            client.disconnect()
         self.second_fault_count += self.effects.has_second_fault
         with contextlib.closing(self.effects.cleanup):
             return self._check(span)
+
+    @property
+    def _clients_of_round(self) -> list[Client]:
+        return [client for each in (self._caches, self._limits) if each for client in each.clients]
 
     def _load(self) -> Digests:
         """Returns the digests of the ballast."""
@@ -117,7 +132,7 @@ class Rounds:
         """Returns the Unix times between which the clients have run without a break."""
         site, start = self._site, time.time()
         with (
-            running(self._clients),
+            running(self._clients + self._clients_of_round),
             self._follower.playing(self.effects) if self._follower else contextlib.nullcontext(),
         ):
             self._wait_for_writes()
@@ -246,7 +261,8 @@ class Rounds:
 
     def _check(self, span: tuple[float, float]) -> list[Finding]:
         site, effects = self._site, self.effects
-        eviction_count = self._memory.take_eviction_count()
+        # The statistics also count the keys that the limit of a database has evicted.
+        eviction_count = self._memory.take_eviction_count() - (self._limits.evictable_count if self._limits else 0)
         # An eviction while there is room is one finding. The keys that it has taken are no further ones.
         may_have_evicted = Feature.EVICTION in site.draw and (effects.is_full or eviction_count > 0)
         if may_have_evicted:
@@ -255,6 +271,11 @@ class Rounds:
         excuses = Excuses(may_have_evicted, effects.is_full or site.has_seen_oom, failed_nodes, stale_tags)
         effects.findings += self._check_order(excuses) + self._histories.findings(may_have_evicted)
         further = [(Check.DEFINITIONS, self._definitions.symptoms), *effects.later_checks]
+        if self._caches:
+            facts = effects.has_second_fault, bool(failed_nodes), may_have_evicted
+            further.append((Check.CACHES, partial(self._caches.symptoms, *facts)))
+        if self._limits:
+            further.append((Check.LIMITS, self._limits.symptoms))
         expected = Expectation(
             self._ledger,
             self._cache,
@@ -268,11 +289,11 @@ class Rounds:
         chance = self._new_chance()
         findings = site.fleet.wait_until(lambda: Inspection(site, expected, chance).findings()) + effects.findings
 
-        seen = [finding for client in self._clients for finding in client.take_findings()]
+        seen = [finding for client in self._clients + self._clients_of_round for finding in client.take_findings()]
         if site.has_seen_oom:
             seen.append(Finding(Check.ROOM, "a write was refused with OOM"))
         site.has_seen_oom = False
-        if count := eviction_count + self._memory.take_eviction_count():
+        if (count := eviction_count + self._memory.take_eviction_count()) > 0:
             seen.append(Finding(Check.ROOM, f"{count} keys were evicted"))
         findings += [each for each in dict.fromkeys(seen) if not (effects.is_full and each.check is Check.ROOM)]
         self._memory.allow_read(effects.read_bytes)

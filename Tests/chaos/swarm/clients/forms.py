@@ -31,8 +31,15 @@ class Form(Enum):
 
     @classmethod
     def choose(cls, draw: Draw, chance: random.Random) -> "Form":
-        scripts = [cls.CONDITIONAL, cls.SCRIPT, cls.FUNCTION] if Feature.SCRIPTS in draw else []
-        return chance.choice([cls.PIPELINE, cls.PIPELINE, cls.TRANSACTION, *scripts])
+        return chance.choice([cls.PIPELINE, cls.PIPELINE, *cls._atomic(draw)])
+
+    @classmethod
+    def choose_atomic(cls, draw: Draw, chance: random.Random) -> "Form":
+        return chance.choice(cls._atomic(draw))
+
+    @classmethod
+    def _atomic(cls, draw: Draw) -> list["Form"]:
+        return [cls.TRANSACTION, *([cls.CONDITIONAL, cls.SCRIPT, cls.FUNCTION] if Feature.SCRIPTS in draw else [])]
 
     def wrap(self, commands: Sequence[Words], ignores_errors: bool = False) -> list[Words]:
         """Returns the commands to send. `ignores_errors` lets a script go on after a command has failed."""

@@ -11,14 +11,17 @@ from functools import partial
 from fleet import retry
 from layout import row_of
 from servers import Server, Unsettled
-from settings import NODE_TIMEOUT_SECONDS
+from settings import NODE_TIMEOUT_SECONDS, PORT
 from swarm.catalog import Fault, Feature
 from swarm.faults import blows, files, sickness
 from swarm.faults.blows import Blow, holding, last, strike
 from swarm.faults.scene import Scene
+from worlds.world import Links
 
 #: Longer than the time after which shards ask for a missing decision of a transaction.
 LONG_REFUSAL_SECONDS = 1.8
+#: Each client writes to each shard within this time.
+LAG_SECONDS = 1.5
 
 
 def hang(scene: Scene) -> None:
@@ -70,6 +73,20 @@ def minority(scene: Scene) -> None:
             # After a second fault in the shard, the election may wait for the dead node.
             retry(lambda: None if scene.effects.has_second_fault else require_replaced(dead, slow))
         dead.start()
+
+
+def lag_and_kill(scene: Scene) -> None:
+    """The last changes of a primary reach no replica before it dies. So each write that needs no quorum is lost."""
+    with holding(scene, [scene.shard.primary]) as nodes:
+        for primary in nodes:
+            scene.note(f"hold back the changes of {primary}, and kill it")
+            with scene.site.world.dropping([Links([primary.host], [each.host for each in scene.shard.replicas], PORT)]):
+                time.sleep(LAG_SECONDS)
+                primary.kill()
+                # The kernel would still deliver the changes. After another fault, the election may wait for the node.
+                with contextlib.suppress(Unsettled):
+                    retry(partial(require_replaced, primary, scene.partner.primary), 4 * NODE_TIMEOUT_SECONDS)
+            primary.start()
 
 
 def require_replaced(primary: Server, witness: Server) -> None:
@@ -134,6 +151,7 @@ DISRUPTIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.BLACKOUT: blackout,
     Fault.KILL_PRIMARIES: kill_primaries,
     Fault.MINORITY: minority,
+    Fault.LAG_AND_KILL: lag_and_kill,
     Fault.STOP: _on_victim(blows.stop),
     Fault.HANG: hang,
     Fault.LIMP: _on_victim(sickness.limp),
