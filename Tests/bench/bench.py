@@ -33,7 +33,7 @@ from manual import manual
 from messages import Messages
 from moving import moving
 from nodes import commands_of
-from production_parts import production, single_shard
+from production_parts import caches, production, single_shard
 from rebalancing import Rebalancing
 from replication import Replication
 from scripts import Scripts
@@ -49,6 +49,7 @@ from writes_while_saving import writes_while_saving
 PARTS = {
     "production": production,
     "single-shard": single_shard,
+    "caches": caches,
     "throughput": lambda *setting: CPU(*setting).throughput(cluster=False),
     "cluster": lambda *setting: CPU(*setting).throughput(cluster=True),
     "single": lambda *setting: CPU(*setting).single_client(),
@@ -123,8 +124,8 @@ def main():
     with tempfile.TemporaryDirectory(prefix="apus-bench-") as folder:
         if arguments.manual:
             return manual(pathlib.Path(folder), servers, is_only_production=bool(arguments.parts))
-        # The part "production" includes "single-shard".
-        for part in arguments.parts or [name for name in PARTS if name != "single-shard"]:
+        # The part "production" includes these two.
+        for part in arguments.parts or [name for name in PARTS if name not in ("single-shard", "caches")]:
             PARTS[part](pathlib.Path(folder), servers, arguments.quick)
             if arguments.charts:
                 charts.draw(Report.tables, arguments.charts)

@@ -160,6 +160,13 @@ def waiting_seconds(target: Target, trial: Callable[[Target], float], effort: Ef
     return max(0, times[1] - times[0])
 
 
+def round_trip_seconds(waiting_redis: Target, effort: Effort) -> float:
+    """A SET with WAIT takes exactly one round trip. Its time includes the delay that the timers of the relays add."""
+    seconds = waiting_seconds(waiting_redis, ROUND_TRIP_REQUESTS["SET"].time_one_request, effort)
+    assert seconds > effort.round_trip_seconds / 2, "the replicas of Redis do not pass the relay"
+    return seconds
+
+
 def seconds_per_job(jobs: Jobs, target: Target) -> float:
     cost = jobs.run(target)
     return cost.seconds / cost.operation_count
@@ -176,9 +183,7 @@ def report_round_trips(targets: Sequence[Target], effort: Effort, subject: str =
         for name, jobs in ROUND_TRIP_JOBS.items():
             yield row(name, jobs, partial(seconds_per_job, jobs))
 
-    # A SET with WAIT takes exactly one round trip. Its time includes what the timers of the relays add to the delay.
-    unit = waiting_seconds(targets[-1], ROUND_TRIP_REQUESTS["SET"].time_one_request, effort)
-    assert unit > effort.round_trip_seconds / 2, "the replicas of Redis do not pass the relay"
+    unit = round_trip_seconds(targets[-1], effort)
     title = f"{subject}: round trips between the servers, of {1000 * unit:.0f} ms each"
     Report().table(title, ["round trips", *TARGET_NAMES], rows())
 

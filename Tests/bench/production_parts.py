@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from production import FULL, QUICK, Effort, report_single_shard, report_spread_keys
+from production_caches import report_caches
 from production_delays import report_delays
 from production_failures import report_failures
 from production_peers import report_peers
@@ -18,8 +19,12 @@ def single_shard(folder: Path, _servers: Any, quick: bool) -> None:
     report_single_shard(folder, QUICK if quick else FULL)
 
 
+def caches(folder: Path, _servers: Any, quick: bool) -> None:
+    report_caches(folder, QUICK if quick else FULL)
+
+
 def production(folder: Path, _servers: Any, quick: bool) -> None:
-    for report in report_peers, report_spread_keys, report_delays, report_failures, report_single_shard:
+    for report in report_peers, report_spread_keys, report_delays, report_failures, report_single_shard, report_caches:
         report(folder, QUICK if quick else FULL)
 
 

@@ -64,14 +64,18 @@ def started_targets(folder: Path) -> Iterator[tuple[Target, dict[str, Target]]]:
         yield redis, {APUS: apus, SPREAD: spread, WAITING: replace(redis, waits=True), CLUSTER: cluster, PROXY: proxy}
 
 
+def ratios(rounds: Sequence[Sequence[float]]) -> list[str]:
+    """Each round begins with the figure of the one Redis. Returns its median, and the median ratio of each other."""
+    base, *others = zip(*rounds, strict=True)
+    quotients = [[ours / theirs for ours, theirs in zip(figures, base, strict=True)] for figures in others]
+    return [shown(statistics.median(each)) for each in (base, *quotients)]
+
+
 def row(name: str, names: Sequence[str], rounds: Sequence[Sequence[float]]) -> list[str]:
     """Each round has the figure of the one Redis, and then those of `names`."""
-    base, *others = zip(*rounds, strict=True)
-    ratios = {
-        column: shown(statistics.median(ours / theirs for ours, theirs in zip(figures, base, strict=True)))
-        for column, figures in zip(names, others, strict=True)
-    }
-    return [name, shown(statistics.median(base)), *(ratios.get(column, "") for column in COLUMNS)]
+    base, *others = ratios(rounds)
+    cells = dict(zip(names, others, strict=True))
+    return [name, base, *(cells.get(column, "") for column in COLUMNS)]
 
 
 def report_peers(folder: Path, effort: Effort) -> None:

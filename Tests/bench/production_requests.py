@@ -95,6 +95,11 @@ class Requests:
     def mset_of_five(self) -> Exchange:
         return mset([string(self._random.randrange(KEYS)) for _ in range(5)])
 
+    def mixed_group(self) -> Exchange:
+        """Reads a string, stores six, and deletes three keys that do not exist."""
+        deletion = Exchange(command("DEL", *(f"absent:{self._own_number()}" for _ in range(3))), integer(0))
+        return pipeline([self.get_string(), self.set_string(), self.mset_of_five(), deletion])
+
     def hset_and_expire(self) -> Exchange:
         key = f"session:{self._own_number()}"
         is_new = key not in self._hashes
