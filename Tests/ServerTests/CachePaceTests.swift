@@ -18,7 +18,16 @@ import Testing
     func `wait for the replicas that the quorum needs`(lags: [Int64], quorum: Int, wait: Bool) {
         var pace = CachePace()
 
-        pace.update(lags: lags, quorum: quorum, bound: 100)
+        pace.update(lags: lags, newcomerLags: [], quorum: quorum, lagLimit: 400)
+
+        #expect(pace.holdsWrites == wait)
+    }
+
+    @Test(arguments: [([], 130, false), ([], 140, true), ([50], 399, false)] as [([Int64], Int64, Bool)])
+    func `wait for a full copy only if the quorum needs it`(lags: [Int64], newcomerLag: Int64, wait: Bool) {
+        var pace = CachePace()
+
+        pace.update(lags: lags, newcomerLags: [newcomerLag], quorum: 1, lagLimit: 400)
 
         #expect(pace.holdsWrites == wait)
     }
@@ -27,7 +36,7 @@ import Testing
         var pace = CachePace()
 
         let states = [101, 70, 50, 70].map { (lag: Int64) in
-            pace.update(lags: [lag], quorum: 1, bound: 100)
+            pace.update(lags: [lag], newcomerLags: [], quorum: 1, lagLimit: 400)
             return pace.holdsWrites
         }
 

@@ -127,12 +127,28 @@ def test_a_pipeline_through_both_kinds_waits_only_for_data(cluster):
     assert replies == ["OK", "OK", "OK", b"kept"]
 
 
-def test_a_transaction_across_shards_waits_for_the_cache_keys_that_it_reads(cluster):
+def test_a_long_command_of_a_cache_blocks_no_reader_of_data(cluster):
+    cache, data = connect(cluster, CACHE), connect(cluster, DATA)
+    assert cache.call("SADD", "{b}", *range(40_000)) == 40_000 and data.call("SET", "{b}", 1) == "OK"
+
+    with stopped(cluster.replica(0)):
+        assert cache.call("SUNIONSTORE", "{b}2", "{b}") == 40_000
+        assert data.call("GET", "{b}") == b"1"
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ("SUNIONSTORE", "{c}", "{b}"),
+        ("EVAL", "local v = redis.call('SCARD', '{b}') redis.call('SELECT', 4) return redis.call('INCRBY', '{c}', v)", 0),
+    ],
+)
+def test_a_transaction_across_shards_waits_for_the_cache_keys_that_it_reads(cluster, words):
     wire = connect(cluster, CACHE)
 
     with stopped(cluster.replica(0)):
         assert wire.call("SADD", "{b}", 1) == 1
-        assert last_reply_waits(wire, [("SUNIONSTORE", "{c}", "{b}")])
+        assert last_reply_waits(wire, [words])
 
     assert wire.read() == 1
 
@@ -185,6 +201,8 @@ def test_a_shard_that_is_down_gives_errors_and_the_others_go_on(cluster, failure
     assert is_error(cache.call("GET", "{b}"), "CLUSTERDOWN")
     replies = cache.pipeline([("SET", "{b}", 2), ("INCR", "{c}"), ("MGET", *TAGS), ("GET", "{a}"), *multi("GET {b}")])
 
+    others = [("DBSIZE",), ("BLPOP", "{b}", 0), ("XREAD", "STREAMS", "{b}", 0), ("RENAME", "{c}", "{b}"), ("SCAN", 0)]
+    assert all(is_error(cache.call(*words), "CLUSTERDOWN") for words in others)
     assert time.monotonic() - begin < 10, "gateway-timeout is 30 s"
     assert [is_error(reply, "CLUSTERDOWN") for reply in replies] == [True, False, True, False, False, False, True]
     assert (replies[1], replies[3]) == (2, b"1")
@@ -256,6 +274,20 @@ def test_a_bulk_load_keeps_pace_with_a_slow_replica(cluster):
     cluster.wait_for_replicas()
     assert [fields(primary.call("INFO", "stats"))[name] for name in ("sync_full", "sync_partial_ok")] == synchronizations
     assert role(primary)["connected_slaves"] == "1"
+
+
+def test_a_bulk_load_lets_the_full_copy_for_the_quorum_finish(start):
+    options = ["--cache-databases", CACHE, "--replica-write-quorum", 1, "--repl-diskless-sync-delay", 0]
+    primary = start("apus", *options, "--client-output-buffer-limit", "replica 8mb 0 0", "--rdb-key-save-delay", 20_000)
+    replica = start("apus")
+
+    with primary.wire(timeout=60) as wire:
+        wire.pipeline([("SELECT", CACHE), *(("SET", number, 1) for number in range(100))])
+        with Repeater(lambda _: wire.pipeline([("SET", "large", "x" * 100_000)] * 5)):
+            assert replica.call("REPLICAOF", *primary.address) == "OK"
+            wait_for_value("OK", lambda: primary.call("SET", "a", 1), 30)
+
+    assert fields(primary.call("INFO", "stats"))["sync_full"] == "1"
 
 
 def test_a_single_server_has_caches(start, workers):

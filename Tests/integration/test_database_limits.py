@@ -122,6 +122,32 @@ def test_a_database_evicts_only_its_own_keys(wire, policy):
     assert bool(write(wire, 8, 200, "permanent")) == policy.startswith("volatile")
 
 
+def test_a_database_that_was_exhausted_evicts_again(wire):
+    assert wire.call("CONFIG", "SET", "maxmemory-policy", "volatile-lru") == "OK"
+    assert write(wire, 8, 200) and wire.call("FLUSHALL") == "OK"
+
+    replies = wire.pipeline([words for n in range(300) for words in multi(("SET", n, VALUE, "EX", 1000))])
+
+    assert not any(map(is_error, replies))
+
+
+def test_blessed_keys_count_as_unevictable(wire):
+    assert wire.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru") == "OK" and write(wire, 8, 80) == []
+
+    wire.pipeline([("BLESS", "SET", number, "NO-EVICT") for number in range(60)])
+
+    figures = memory(wire.call("INFO", "memory"))[8]
+    assert figures["unevictable_bytes"] == pytest.approx(0.75 * figures["used_bytes"], rel=0.01)
+
+
+def test_a_queue_among_keys_with_an_expiry_counts_as_unevictable(wire):
+    assert wire.call("CONFIG", "SET", "maxmemory-policy", "volatile-lru") == "OK"
+
+    wire.pipeline([("SELECT", 8), *[("RPUSH", "jobs", VALUE)] * 90, *(("SET", n, 1, "EX", 1000) for n in range(3000))])
+
+    assert memory(wire.call("INFO", "memory"))[8]["unevictable_bytes"] == pytest.approx(900_000, rel=0.1)
+
+
 def test_a_lowered_limit_evicts_keys_without_a_command(wire):
     write(wire, 1, 500)
 
@@ -183,6 +209,16 @@ def test_work_across_shards_is_refused_as_a_whole(cluster, commands):
     assert wire.call("EXISTS", "{b}", "{c}") == 0 and wire.call("SET", "{c}", 1) == "OK"
 
 
+def test_cluster_info_has_the_present_findings(cluster):
+    wire, owner = cluster.connect(cluster.primaries[2]), cluster.primaries[0]
+
+    fill_queue(wire, key="{b}jobs")
+    assert "full-database" in owner.info()["cluster_findings"]
+
+    assert wire.call("DEL", "{b}jobs") == 1
+    assert "full" not in owner.info()["cluster_findings"]
+
+
 def test_a_script_across_shards_can_take_from_a_full_queue(cluster):
     wire = cluster.connect(cluster.primaries[2])
     fill_queue(wire, key="{b}jobs")
@@ -202,7 +238,26 @@ def test_the_gateway_and_the_status_add_up_the_shards(cluster):
     assert (row["bytes"], row["limit"]) == (figures["used_bytes"], LIMIT)
 
 
-def test_a_move_needs_room_only_in_a_database_that_cannot_evict(cluster):
+def test_a_running_move_evicts_no_key(cluster):
+    wire, (source, target, _) = cluster.connect(cluster.primaries[2]), cluster.primaries
+    cluster.configure("maxmemory-policy", "allkeys-lru")
+    assert write(wire, 8, 90, "{b}") == write(wire, 8, 90, "{c}") == []
+    evicted_count = fields(target.call("INFO", "stats"))["evicted_keys"]
+    # The target asks for the slots only when its replica has their keys.
+    assert wire.call("WAIT", 1, 10_000) == 1
+    cluster.replica(1).pause()
+
+    cluster.begin_atomic_move("{b}", 1)
+    wait_for(lambda: b"waiting-for-paused" in target.call("CLUSTER", "GETSLOTMIGRATIONS")[0], 30)
+
+    assert wire.call("SET", "{c}", 1) == "OK" and source.call("CLUSTER", "CANCELSLOTMIGRATIONS") == "OK"
+    wait_for(lambda: b"failed" in target.call("CLUSTER", "GETSLOTMIGRATIONS")[0], 30)
+    assert wire.call("DBSIZE") == 181 and fields(target.call("INFO", "stats"))["evicted_keys"] == evicted_count
+
+
+@pytest.mark.parametrize("policy", ["noeviction", "volatile-lru"])
+def test_a_move_needs_room_only_in_a_database_that_cannot_evict(cluster, policy):
+    cluster.configure("maxmemory-policy", policy)
     wire, (source, target, _) = cluster.connect(cluster.primaries[2]), cluster.primaries
     assert write(wire, 8, 70, "{b}") == write(wire, 8, 70, "{c}") == []
     move = ["move", "--node", source, slot_of("{b}"), "--to", target, "--yes"]
@@ -227,7 +282,8 @@ def test_a_restore_needs_room_only_in_a_database_that_cannot_evict(cluster, star
 
     cluster.configure("maxmemory-policy", "allkeys-lru")
     done = tool.run(*restore)
-    assert "evicts some" in done.stdout + done.stderr and 250 < wire.call("DBSIZE") < 320
+    assert "keys that cannot be evicted with the backup" in done.stdout + done.stderr
+    assert 250 < wire.call("DBSIZE") < 320
 
 
 @pytest.fixture(scope="module")
@@ -250,7 +306,8 @@ def test_a_finding_names_the_queue_that_grows(shop, kind, setting):
     with shop.wire(shop.nodes[0], shop.nodes[0].gateway_port) as wire:
         wire.pipeline([("FLUSHALL",), ("SELECT", 11), *[("RPUSH", "jobs", VALUE)] * 3000])
         wait_for_value([], lambda: shop.remedies(kind))
-        greatest = max(int(fields(shop.call(node, "INFO", "memory"))["used_memory"]) for node in shop.nodes)
+        infos = [fields(shop.call(node, "INFO", "memory")) for node in shop.nodes]
+        greatest = max(int(each["used_memory_startup"]) + int(each["used_memory_dataset"]) for each in infos)
         shop.set(setting[0], setting[1].format(limit=int(greatest / 0.87)), "--yes")
 
         assert "database 11" in shop.remedy(kind) and "one shard" in shop.remedy(kind)

@@ -27,6 +27,27 @@ extension Keyspace {
         self[database].usedBytes + (database == ledger.payer ? memory.ownedBytes - ledger.settledBytes : 0)
     }
 
+    /// The memory of the keys that `evictionPolicy` must leave; 0 without a policy. The database must have keys.
+    public func estimatedUnevictableBytes(in database: Int) -> Int {
+        guard let evictionPolicy else { return 0 }
+        let usedBytes = usedBytes(in: database)
+        return evictionPolicy.isVolatileOnly
+            ? usedBytes - estimatedVolatileBytes(in: database)
+            : usedBytes / count(in: database) * self[database].blessed.all
+    }
+
+    /// The sizes of the keys with an expiry are sampled, because one large queue can lie among many small ones.
+    private func estimatedVolatileBytes(in database: Int) -> Int {
+        let (keyCount, usedBytes) = (count(in: database), usedBytes(in: database))
+        let volatileCount = volatileCount(in: database) - self[database].blessed.volatile
+        guard volatileCount > 0, volatileCount < keyCount else { return volatileCount > 0 ? usedBytes : 0 }
+        let sizes = withLazyExpiry(.ignore) {
+            (0..<16).compactMap { _ in randomKey(in: database) }.filter(\.hasExpiry).map(\.usedBytes)
+        }
+        let meanBytes = sizes.isEmpty ? usedBytes / keyCount : sizes.reduce(0, +) / sizes.count + Bucket.byteCount / 4
+        return min(usedBytes, meanBytes * volatileCount)
+    }
+
     /// Passes each database whose memory has changed since the last call, with the change in bytes.
     public func reportGrowth(_ report: (_ database: Int, _ byteCount: Int) -> Void) {
         settleAccount()

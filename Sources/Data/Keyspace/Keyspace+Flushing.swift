@@ -69,7 +69,13 @@ extension Keyspace {
         uncountBlessedKeys(ofSlot: slot, in: database)
         let table = self[database][slot]
         charge(database)
-        memory.disown(accountedBytes(of: table))
+        // A single-shard database has all its keys in one slot, and a walk through them would take long.
+        let isWhole =
+            table.count == self[database].keyCount + self[database].hiddenKeyCount
+            && resizing.allSatisfy {
+                $0.database != database || $0.slot == slot & self[database].slotMask
+            }
+        memory.disown(isWhole ? usedBytes(in: database) : accountedBytes(of: table))
         removeTable(ofSlot: slot, in: database, lazily: lazily, preserving: preserving)
         return table.count
     }

@@ -81,6 +81,7 @@ extension Forwarder {
         )
         if case .here = plan { return nil }
         if let refusal = Gateway.refusal(under: gateway.topology.map) { plan = .refuse(error: refusal) }
+        if case .transaction = plan, let error = errorOfDownShard(for: first) { plan = .refuse(error: error) }
         if runs.takeContention() { avoidKeys(of: first) }
         var runOffset: Int?
         if first.end < input.count, facts.databaseSlot == nil, plan.fitsBatch || plan == .transaction(.declared),
@@ -123,6 +124,16 @@ extension Forwarder {
         if batch.plan.commandCount == 1, batch.plan.parts.count > 1 { splitCommandNumber = session.commandNumber }
         begin(batch, commandCount: batch.plan.commandCount, byteCount: request.end)
         return request.end
+    }
+
+    /// A transaction in a cache does not begin if one of its shards is known to be down.
+    private func errorOfDownShard(for request: ParsedRequest) -> String? {
+        guard failsFast(request.command), session.transaction?.staysInDatabase != false else { return nil }
+        let (map, slots) = (
+            gateway.topology.map, ShardAccess(gateway.executor).slots(of: request.command, request.arguments, session)
+        )
+        let links = Set(slots.compactMap(map.owner)).sorted().compactMap(map.member).map(gateway.link)
+        return links.first(where: \.isDown).map { gateway.text(of: .shardIsDown(reason: $0.problem)) }
     }
 
     private func beginRun(_ finder: RunFinder, with first: ParsedRequest) -> Int {

@@ -111,6 +111,9 @@ package final class Forwarder {
     package var byteCount: Int { 700 + allStreams.count * LinkStream.ownByteCount }
     var profile: ClientProfile { ownProfile ?? gateway.host.profile(of: session) }
 
+    /// Whether a command gets an error at once if its shard is down.
+    func failsFast(_ command: Command) -> Bool { isInCache && command.staysInDatabase }
+
     // MARK: Jobs
 
     /// Suspends the client until `job` is done. It begins after the earlier replies were sent.

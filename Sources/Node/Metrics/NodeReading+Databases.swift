@@ -9,7 +9,7 @@ internal import ApusProtocol
 struct DatabaseMemory {
     let number: Int
     let usedBytes: Int
-    /// With a policy for keys with an expiry, this is estimated from the share of the other keys.
+    /// If only some keys can be evicted, this is an estimate.
     let unevictableBytes: Int
     /// `database-maxmemory`.
     let limit: Int?
@@ -17,13 +17,9 @@ struct DatabaseMemory {
     fileprivate init(_ number: Int, _ figures: PartitionFigures.Database?, _ configuration: borrowing Configuration) {
         (self.number, usedBytes, limit) = (number, figures?.usedBytes ?? 0, configuration.databaseLimits[number])
         let policy = configuration.maxMemoryPolicy
-        let share: Double =
-            if policy == .noEviction || configuration.protectedDatabases.contains(number) {
-                1
-            } else if let figures, !policy.rawValue.hasPrefix("allkeys") {
-                1 - Double(figures.volatileCount) / Double(figures.keyCount)
-            } else { 0 }
-        unevictableBytes = Int(Double(usedBytes) * share)
+        let isProtected =
+            policy == .noEviction || configuration.isImportModeOn || configuration.protectedDatabases.contains(number)
+        unevictableBytes = isProtected ? usedBytes : figures?.unevictableBytes ?? 0
     }
 
     var isFull: Bool { unevictableBytes > limit ?? .max }

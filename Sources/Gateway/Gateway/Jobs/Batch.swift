@@ -370,12 +370,11 @@ final class Batch: GatewayJob {
 
     private func collect(from lane: Int, _ client: Forwarder) {
         let (stream, gateway) = (lanes[lane].stream, client.gateway)
-        if stream.link.isSilent, stream.link.isDown, plan.failsFast(plan.parts[lanes[lane].first]) {
-            stream.abandon(because: stream.link.problem)
-        } else if stream.link.isSilent {
+        if stream.link.isSilent {
             stream.abandonIfUnresponsive(
                 slot: plan.parts[lanes[lane].first].slot,
                 retries ?? Retries(at: progressTime),
+                failsFast: plan.failsFast(plan.parts[lanes[lane].first]),
                 gateway
             )
         }

@@ -208,11 +208,11 @@ final class BlockingJob: GatewayJob {
             groups[index].state = .trying
             return client.alert()
         }
-        switch retries.nextAction(for: slots[groups[index].keys[0]], client) {
+        switch retries.nextAction(for: slots[groups[index].keys[0]], client, failsFast: client.failsFast(command)) {
         case .wait: break
         case .giveUp(let error):
-            // A command that waits anyway outlasts any failure.
-            guard deadline != nil else { return failure = error }
+            // A command that waits anyway outlasts any failure, except in a cache.
+            guard deadline != nil, !client.failsFast(command) else { return failure = error }
             retries = Retries(at: gateway.now)
             client.wake(at: gateway.now + 50)
         case .send(let member, var options):
@@ -251,7 +251,7 @@ final class BlockingJob: GatewayJob {
     private func collect(from index: Int, _ client: Forwarder) {
         guard let stream = groups[index].stream else { return }
         let (gateway, slot) = (client.gateway, slots[groups[index].keys[0]])
-        stream.abandonIfUnresponsive(slot: slot, retries, gateway)
+        stream.abandonIfUnresponsive(slot: slot, retries, failsFast: client.failsFast(command), gateway)
         while groups[index].stream != nil, let event = stream.nextEvent() {
             let wasTrying = groups[index].state == .trying
             switch event {

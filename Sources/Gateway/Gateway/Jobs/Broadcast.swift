@@ -48,6 +48,7 @@ final class Broadcast: GatewayJob {
 
     private let request: [UInt8]
     private let scope: Scope
+    private var coversDatabase = false
     private let merge: ReplyMerge
     private let writes: Bool
     private let blocks: Bool
@@ -69,6 +70,7 @@ final class Broadcast: GatewayJob {
             writes: command.mayChangeAnything,
             blocks: command.flags.contains(.blocking)
         )
+        coversDatabase = command.coversDatabase
         wordCount = request.arguments.count
     }
 
@@ -184,7 +186,7 @@ final class Broadcast: GatewayJob {
             guard link.takesRequests else { return client.wake(at: gateway.now + 1) }
         }
         if let slot = recipient.slot {
-            switch attempt.retries.nextAction(for: slot, client) {
+            switch attempt.retries.nextAction(for: slot, client, failsFast: coversDatabase && client.isInCache) {
             case .send: break
             case .wait: return
             case .giveUp(let error):
@@ -209,7 +211,12 @@ final class Broadcast: GatewayJob {
         guard let stream = attempt.stream else { return }
         let gateway = client.gateway
         if scope == .shards, let slot = recipients.first(where: { $0.name == name })?.slot {
-            stream.abandonIfUnresponsive(slot: slot, attempt.retries, gateway)
+            stream.abandonIfUnresponsive(
+                slot: slot,
+                attempt.retries,
+                failsFast: coversDatabase && client.isInCache,
+                gateway
+            )
         } else if stream.link.isSilent {
             stream.abandon(because: stream.link.problem)
         }

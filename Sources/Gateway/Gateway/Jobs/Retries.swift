@@ -56,7 +56,7 @@ struct Retries {
     /// Decides on a request for the owner of `slot`.
     ///
     /// - Parameter failsFast: whether the request does not wait for a shard that is down.
-    mutating func nextAction(for slot: Int, _ client: Forwarder, failsFast: Bool = false) -> Action {
+    mutating func nextAction(for slot: Int, _ client: Forwarder, failsFast: Bool) -> Action {
         let gateway = client.gateway
         guard gateway.now >= nextTime else { return wait(client) }
         let map = gateway.topology.map
@@ -93,9 +93,9 @@ struct Retries {
 extension LinkStream {
     /// Ends the stream if its owner is silent, and was replaced or has had its time. A mere wait for keys also ends if
     /// the owner has lost `slot`, because it can be repeated.
-    func abandonIfUnresponsive(slot: Int, _ retries: Retries, _ gateway: Gateway) {
+    func abandonIfUnresponsive(slot: Int, _ retries: Retries, failsFast: Bool, _ gateway: Gateway) {
         guard link.isSilent else { return }
         let isOver = owesWork ? link.isReplaced || retries.isOverdue(gateway) : gateway.topology.owner(of: slot) != node
-        if isOver { abandon(because: link.problem) }
+        if isOver || failsFast && link.isDown { abandon(because: link.problem) }
     }
 }

@@ -11,6 +11,8 @@ final class OpenAttempt {
     let id: TransactionID
     let drafts = Drafts()
     var callCount = 0
+    /// Whether a call has used keys of a cache, whose last changes the vote must then wait for.
+    var hasUsedCaches = false
     /// The partitions of all locked keys.
     private(set) var partitions = PartitionSet.none
     private(set) var wholeDatabases = DatabaseMask()

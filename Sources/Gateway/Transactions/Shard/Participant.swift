@@ -57,6 +57,8 @@ package final class Participant {
         let mark = reply.mark
         reply.array(2)
         let start = reply.mark
+        if openAttempt?.hasUsedCaches == true { shard.noteUseOfCaches() }
+        defer { if shard.hasUsedCaches { openAttempt?.hasUsedCaches = true } }
         switch Result(catching: { () throws(StepError) in try take(step) }) {
         case .success(let answer), .failure(.answer(let answer)):
             (waitStart, hasMetPause) = (nil, false)

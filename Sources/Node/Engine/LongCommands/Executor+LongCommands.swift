@@ -75,7 +75,8 @@ extension Executor {
             // The keys of a lost slot are gone, and replicas or an AOF replay must not create them again.
             if let recorder, let effects = long.call.effects, !effects.isEmpty, !isSlotLost {
                 if recorder.isMovingSlots { recorder.addResults(to: effects, on: self) }
-                recorder.record(effects)
+                let isOfCaches = isCache(long.database) && long.command.staysInDatabase
+                if isOfCaches { recorder.record(ofCaches: effects) } else { recorder.record(effects) }
             }
             core.workspaces.giveBack(long.workspace, at: now)
             endTransit(of: long.keysInTransit)

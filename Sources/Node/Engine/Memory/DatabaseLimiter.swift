@@ -36,7 +36,10 @@ public final class DatabaseLimiter {
         executor.call.hold.forEachKeyspace { keyspace in keyspace.reportGrowth { core.databaseUsage.add($1, to: $0) } }
     }
 
-    private func isExceeded(_ limit: DatabaseLimit) -> Bool { core.databaseUsage[limit.database] > limit.byteCount }
+    private func isExceeded(_ limit: DatabaseLimit) -> Bool {
+        let (database, excess) = (limit.database, core.databaseUsage[limit.database] - limit.byteCount)
+        return excess > 0 && (excess > core.databaseUsage.incomingBytes(of: database) || !budget.mayEvict(database))
+    }
 
     // MARK: Admission
 
@@ -86,6 +89,8 @@ public final class DatabaseLimiter {
     func limit(against work: WorkUnit) -> DatabaseLimit? {
         // The database of a queued command is known only at EXEC.
         if work.isQueued, work.session.transaction?.staysInDatabase == false { return nil }
+        // EXEC looks for keys to evict.
+        if work.isQueued, budget.mayEvict(work.session.database) { return nil }
         var found: DatabaseLimit?
         func check(_ command: Command, _ arguments: Arguments, in selected: Int) {
             guard found == nil, let database = filledDatabase(of: command, arguments, in: selected) else { return }
@@ -115,12 +120,22 @@ public final class DatabaseLimiter {
 
     // MARK: Moves
 
-    /// Returns the limit of a database that cannot evict keys, and has no room for `byteCount` further bytes.
-    package func shortage(of database: Int, adding byteCount: Int) -> (limit: DatabaseLimit, freeByteCount: Int)? {
-        guard isBinding, let limit = budget.limit(of: database), !budget.mayEvict(database) else { return nil }
+    /// Returns the limit of a database if eviction cannot make room for further keys there.
+    ///
+    /// - Parameter permanentByteCount: the part of `byteCount` that is in keys without an expiry.
+    package func shortage(of database: Int, adding byteCount: Int, permanent permanentByteCount: Int = 0)
+        -> (limit: DatabaseLimit, neededByteCount: Int, freeByteCount: Int)?
+    {
+        guard isBinding, let limit = budget.limit(of: database) else { return nil }
         publish()
-        let free = limit.byteCount - core.databaseUsage[database]
-        return byteCount > free ? (limit, max(0, free)) : nil
+        var (needed, kept) = (byteCount, core.databaseUsage[database])
+        if budget.mayEvict(database) {
+            guard budget.isVolatileOnly, permanentByteCount > 0 else { return nil }
+            core.figures.renew(core.partitions.all, on: executor)
+            needed = permanentByteCount
+            kept = core.figures.total.databases[database]?.unevictableBytes ?? 0
+        }
+        return needed > limit.byteCount - kept ? (limit, needed, max(0, limit.byteCount - kept)) : nil
     }
 
     package var limitedDatabases: [Int] { budget.limits.map(\.database) }
@@ -138,8 +153,8 @@ public final class DatabaseLimiter {
 
     /// The partitions take turns. Returns whether the time has run out while there were keys to evict.
     private func evict(downTo limit: DatabaseLimit, until deadline: UInt64) -> Bool {
+        if !exhausted.isEmpty { exhausted.remove(limit.database) }
         guard isExceeded(limit), budget.mayEvict(limit.database) else { return false }
-        exhausted.remove(limit.database)
         // A single-shard database lies in one partition.
         let home = executor.placement.slot(ofDatabase: limit.database).map(core.partitions.partition(ofSlot:))
         var (fruitless, wasBusy, stepCount) = (0, false, 0)

@@ -58,6 +58,12 @@ extension ShardAccess {
     /// Makes the reply wait for the write quorum.
     package func noteUseOfData() { executor.frame.dataUse = .certain }
 
+    /// Whether a step of this run has used keys of a cache.
+    package var hasUsedCaches: Bool { executor.frame.cacheUse.hasUsedCaches }
+
+    /// Lets a reply that waits for the write quorum wait for the changes of caches, too.
+    package func noteUseOfCaches() { executor.frame.cacheUse.note([.data, .caches]) }
+
     /// Runs admitted commands as one transaction, and writes their replies as one array.
     ///
     /// - Parameter before: called with the index of each command before it runs, and with nil after the last.

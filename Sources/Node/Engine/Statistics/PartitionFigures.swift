@@ -15,6 +15,8 @@ public struct PartitionFigures: Sendable {
         public fileprivate(set) var usedBytes = 0
         public fileprivate(set) var volatileCount = 0
         public fileprivate(set) var volatileCollectionCount = 0
+        /// The estimated part of `usedBytes` that the policy for eviction must leave, if there is one.
+        public fileprivate(set) var unevictableBytes = 0
         /// The sum of the partitions' estimates, and their number.
         fileprivate var lifetimes = (sum: 0.0, count: 0)
 
@@ -53,6 +55,7 @@ public struct PartitionFigures: Sendable {
                 usedBytes: keyspace.usedBytes(in: index),
                 volatileCount: volatileCount,
                 volatileCollectionCount: keyspace.volatileCollectionCount(in: index),
+                unevictableBytes: keyspace.estimatedUnevictableBytes(in: index),
                 lifetimes: volatileCount > 0 && lifetime > 0 ? (Double(lifetime), 1) : (0, 0)
             )
         }
@@ -74,6 +77,7 @@ public struct PartitionFigures: Sendable {
                 usedBytes: first.usedBytes + second.usedBytes,
                 volatileCount: first.volatileCount + second.volatileCount,
                 volatileCollectionCount: first.volatileCollectionCount + second.volatileCollectionCount,
+                unevictableBytes: first.unevictableBytes + second.unevictableBytes,
                 lifetimes: (first.lifetimes.sum + second.lifetimes.sum, first.lifetimes.count + second.lifetimes.count)
             )
         }

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusKeyspace
 internal import ApusMetrics
 internal import ApusProtocol
 internal import ApusServer
@@ -48,6 +49,9 @@ enum ClusterViewCommands {
         tips: ["nondeterministic_output"],
         scope: .nothing
     ) { call throws(CommandError) in
+        // The findings about memory need the present figures of the databases.
+        let core = call.node.core
+        if call.executor.settings.isMemoryLimited { core.figures.renew(core.partitions.all, on: call.executor) }
         let nodeText = NodeReading(by: call.worker).clusterInfoText
         try call.askCluster { context, reply in reply.verbatim(context.infoText + nodeText) }
     }

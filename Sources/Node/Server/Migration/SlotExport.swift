@@ -19,7 +19,7 @@ final class SlotExport: Sendable {
         /// A command has changed a key in the migrating slots.
         case change([UInt8], database: Int)
         /// The keys of the slots use this many bytes.
-        case sizeIsKnown(byDatabase: [Int: Int])
+        case sizeIsKnown(byDatabase: [Int: DatabaseShare])
         case snapshotDidEnd(SystemError?)
         /// All changes before the pause were sent as events before this one.
         case writesArePaused

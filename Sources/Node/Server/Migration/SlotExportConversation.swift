@@ -297,9 +297,9 @@ final class SlotExportConversation {
             }
             let limit = configuration.clientOutputBufferLimits[.replica].hardBytes
             if limit > 0, waitingByteCount + connection.unsentByteCount > limit { throw .slowTarget }
-        case .sizeIsKnown(let sizes):
+        case .sizeIsKnown(let shares):
             isMeasuring = false
-            connection.queue(SourceNote.commands(sizes: sizes))
+            connection.queue(SourceNote.commands(shares: shares))
             replaceLibraries()
             connection.flush()
         case .snapshotDidEnd(let failure):

@@ -6,13 +6,20 @@ internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusSystem
 
+/// The memory of the moving keys of one database.
+package struct DatabaseShare: Sendable {
+    var byteCount = 0
+    /// The part that is in keys without an expiry.
+    var permanentByteCount = 0
+}
+
 struct SlotMeasurement: Sendable {
     private let migration: SlotMigration
     /// The slots that are left. The first one is being scanned, at `position` of `database`.
     private var slots: ArraySlice<Int>
     private var database = 0
     private var position: UInt64 = 0
-    private var byteCounts: [Int: Int] = [:]
+    private var shares: [Int: DatabaseShare] = [:]
 
     private static let sliceNanoseconds: Int64 = 500_000
     /// The number of scan steps for which a partition stays locked.
@@ -23,8 +30,8 @@ struct SlotMeasurement: Sendable {
         slots = Array(migration.slots)[...]
     }
 
-    /// Calls `report` with the bytes by database, unless the migration ends before. Thread: any.
-    func run(on core: Core, then report: @escaping @Sendable ([Int: Int]) -> Void) {
+    /// Calls `report` with the share of each database, unless the migration ends before. Thread: any.
+    func run(on core: Core, then report: @escaping @Sendable ([Int: DatabaseShare]) -> Void) {
         core.post(
             .perform { executor in
                 guard !migration.current.isFinal else { return }
@@ -36,7 +43,7 @@ struct SlotMeasurement: Sendable {
                     }
                     if Clock.monotonicNanoseconds() >= end { return rest.run(on: core, then: report) }
                 }
-                report(rest.byteCounts)
+                report(rest.shares)
             },
             to: 0
         )
@@ -44,9 +51,13 @@ struct SlotMeasurement: Sendable {
 
     private mutating func advance(in slot: Int, _ keyspace: Keyspace) {
         for _ in 0..<Self.stepCount {
-            var sum = 0
-            position = keyspace.scan(slot: slot, of: database, at: position) { sum += keyspace.memoryUsage(of: $0) }
-            if sum > 0 { byteCounts[database, default: 0] += sum }
+            var share = shares[database] ?? DatabaseShare()
+            position = keyspace.scan(slot: slot, of: database, at: position) { entry in
+                let byteCount = keyspace.memoryUsage(of: entry)
+                share.byteCount += byteCount
+                if entry.expiry == nil { share.permanentByteCount += byteCount }
+            }
+            if share.byteCount > 0 { shares[database] = share }
             guard position == 0 else { continue }
             guard let next = keyspace.usedDatabases.first(where: { $0 > database }) else {
                 slots = slots.dropFirst()

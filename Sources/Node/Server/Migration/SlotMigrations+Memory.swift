@@ -26,6 +26,8 @@ struct ImportMemory: Sendable {
     var neededByteCount: Int?
     /// `MemoryBudget.roomForMoves` when the import began; nil if there was no limit.
     var freeByteCount: Int?
+    /// The parts of `neededByteCount` by database.
+    var shares: [Int: Int] = [:]
     var keys = Keys.none
 
     /// The failure of an import that has begun.
@@ -54,6 +56,7 @@ extension SlotMigrations {
     /// Ends an import whose slots do not fit.
     func checkRoom(for byteCount: Int, of migration: SlotMigration) {
         migration.update { $0.memory.neededByteCount = byteCount }
+        publishImportsWithKeys()
         // The room is not known while removed values are freed. The later checks decide then.
         guard let room = core.memory.roomForMoves, byteCount > max(0, room), !core.memory.isFreeing else { return }
         let reason = "the slots need \(byteCount) bytes, and \(max(0, room)) bytes are free below maxmemory"
@@ -61,10 +64,16 @@ extension SlotMigrations {
     }
 
     /// Ends an import whose slots bring a database more bytes than it may take.
-    func checkRoom(for byteCount: Int, in database: Int, of migration: SlotMigration, _ executor: Executor) {
-        guard let (limit, free) = executor.databaseLimiter.shortage(of: database, adding: byteCount) else { return }
-        let amounts =
-            byteCount > 0 ? "the slots need \(byteCount) bytes, and \(free) bytes are free" : "the slots do not fit"
+    func checkRoom(for share: DatabaseShare, in database: Int, of migration: SlotMigration, _ executor: Executor) {
+        let limiter = executor.databaseLimiter
+        guard
+            let (limit, needed, free) = limiter.shortage(
+                of: database,
+                adding: share.byteCount,
+                permanent: share.permanentByteCount
+            )
+        else { return migration.update { $0.memory.shares[database] = share.byteCount } }
+        let amounts = needed > 0 ? "the slots need \(needed) bytes, and \(free) bytes are free" : "the slots do not fit"
         let reason = "in database \(database), \(amounts) below its database-maxmemory of \(limit.byteCount) bytes"
         abandonImport(migration, SlotMigrationFailure("The target has too little memory: \(reason)"))
     }
@@ -79,7 +88,7 @@ extension SlotMigrations {
                     executor.call.keyspace(ofSlot: $0).count(inSlot: $0, of: database) > 0
                 }
             }
-            if hasKeys { checkRoom(for: 0, in: database, of: migration, executor) }
+            if hasKeys { checkRoom(for: DatabaseShare(), in: database, of: migration, executor) }
         }
         let memory = migration.progress.memory
         guard memory.keys == .present, let room = core.memory.presentRoomForMoves, room < 0 else { return }

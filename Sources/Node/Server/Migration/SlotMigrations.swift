@@ -62,6 +62,9 @@ package final class SlotMigrations: Sendable {
         state.withLock { state in
             let imports = state.log.filter(\.hasRevocableKeys)
             core.memory.mayHaveImports = !imports.isEmpty
+            core.setIncomingBytes(
+                byDatabase: imports.reduce([:]) { $0.merging($1.progress.memory.shares, uniquingKeysWith: +) }
+            )
             return imports
         }
     }

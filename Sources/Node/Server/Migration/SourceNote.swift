@@ -11,8 +11,8 @@ package enum SourceNote {
     /// `SIZE bytes`: the memory of the slots on the source. A source that sends this note also understands CLUSTER
     /// SYNCSLOTS FINISH, with which the target tells why it has ended the migration.
     case size(Int)
-    /// `SHARE database bytes`: the part of that size which is in a database. These notes precede SIZE.
-    case share(database: Int, byteCount: Int)
+    /// `SHARE database bytes permanent-bytes`: the part of that size which is in a database. These notes precede SIZE.
+    case share(DatabaseShare, database: Int)
     /// `SERVES 0|1`: whether the cluster state of the source is ok.
     case serves(Bool)
     /// `TIME milliseconds`: the `LogicalClock` of the source after its last change of the slots.
@@ -33,10 +33,10 @@ package enum SourceNote {
             self = .key(words[4].array, note)
         } else if words[3].isWord("SIZE"), let byteCount = parseInteger(words[4]), byteCount >= 0 {
             self = .size(Int(byteCount))
-        } else if words[3].isWord("SHARE"), words.count >= 6, let database = parseInteger(words[4]),
-            let byteCount = parseInteger(words[5]), byteCount >= 0
-        {
-            self = .share(database: Int(database), byteCount: Int(byteCount))
+        } else if words[3].isWord("SHARE"), words.count >= 7 {
+            let numbers = (4..<7).compactMap { parseInteger(words[$0]).map { Int($0) } }.filter((0..<1 << 50).contains)
+            guard numbers.count == 3 else { return nil }
+            self = .share(DatabaseShare(byteCount: numbers[1], permanentByteCount: numbers[2]), database: numbers[0])
         } else if words[3].isWord("SERVES") {
             self = .serves(words[4].isWord("1"))
         } else if words[3].isWord("TIME"), let time = parseInteger(words[4]) {
@@ -50,10 +50,12 @@ package enum SourceNote {
         }
     }
 
-    /// - Parameter sizes: the bytes by database.
-    static func commands(sizes: [Int: Int]) -> [UInt8] {
-        let shares = sizes.sorted { $0.key < $1.key }.map { command("SHARE", Array("\($0)".utf8), Array("\($1)".utf8)) }
-        return shares.joined() + command("SIZE", Array("\(sizes.values.reduce(0, +))".utf8))
+    static func commands(shares: [Int: DatabaseShare]) -> [UInt8] {
+        func word(_ number: Int) -> [UInt8] { Array("\(number)".utf8) }
+        let notes = shares.sorted { $0.key < $1.key }.map {
+            command("SHARE", word($0), word($1.byteCount), word($1.permanentByteCount))
+        }
+        return notes.joined() + command("SIZE", word(shares.values.reduce(0) { $0 + $1.byteCount }))
     }
 
     static func command(serves: Bool) -> [UInt8] { command("SERVES", Array((serves ? "1" : "0").utf8)) }

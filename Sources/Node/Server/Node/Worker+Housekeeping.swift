@@ -82,6 +82,7 @@ extension Worker {
             executor.resumeRetries()
             for state in core.featureStates { state.tick(executor.call) }
             core.memory.noteKeys()
+            if core.memory.mayHaveImports { node.slotMigrations.publishImportsWithKeys() }
             node.encryption.credentials.reloadIfDue(configuration.tls, node.lifecycle, log: node.log)
             maintainWorkspaces()
             node.storage.confirmationWaits.answer(now: executor.now)

@@ -20,9 +20,9 @@ extension Worker {
             node.slotMigrations.checkRoom(for: byteCount, of: current.migration)
             // The commands that have arrived with the note must not run.
             if current.migration.hasEnded { executor.session?.obstacles.insert(.closing) }
-        case .share(let database, let byteCount):
+        case .share(let share, let database):
             current.owesReason = true
-            node.slotMigrations.checkRoom(for: byteCount, in: database, of: current.migration, executor)
+            node.slotMigrations.checkRoom(for: share, in: database, of: current.migration, executor)
             if current.migration.hasEnded { executor.session?.obstacles.insert(.closing) }
         case .serves(let serves): current.doesSourceServe = serves
         case .time(let time): node.storage.logicalClock.observe(time)

@@ -17,10 +17,16 @@ struct CachePace {
     /// The lag at which writers begin to wait, in bytes. They go on at half of it.
     static func bound(under lagLimit: Int) -> Int64 { Int64(min(greatestLag, lagLimit / 4)) }
 
-    /// - Parameter lags: the bytes that each living replica lacks.
-    mutating func update(lags: [Int64], quorum: Int, bound: Int64) {
-        let lag = lags.sorted().prefix(quorum).last ?? 0
-        holdsWrites = lag > (holdsWrites ? bound / 2 : bound)
+    /// - Parameters:
+    ///   - lags: the bytes that each replica lacks that can confirm changes, and lives.
+    ///   - newcomerLags: the same for the replicas that are getting a full copy, or catching up after it.
+    ///   - lagLimit: the lag at which a replica loses its link.
+    mutating func update(lags: [Int64], newcomerLags: [Int64], quorum: Int, lagLimit: Int) {
+        let divisor: Int64 = holdsWrites ? 2 : 1
+        let isBehind = lags.sorted().prefix(quorum).last ?? 0 > Self.bound(under: lagLimit) / divisor
+        // All changes during a full copy must fit into the buffer, or the copy would begin again and again.
+        let needed = newcomerLags.sorted().prefix(max(0, quorum - lags.count))
+        holdsWrites = isBehind || needed.last ?? 0 > Int64(lagLimit / 3) / divisor
     }
 }
 
@@ -71,11 +77,16 @@ final class Caches: Sendable {
             let (log, wasHolding) = (storage.changeLog, state.pace.holdsWrites)
             let quorum = state.own.isEmpty ? 0 : replication.writeQuorum.replicaCount
             guard quorum > 0 || wasHolding else { return nextCheck.store(.max, ordering: .relaxed) }
-            let (end, bound) = (log.endOffset, CachePace.bound(under: log.lagLimit))
-            let living = replication.followers(heardAfter: now - Self.silenceMilliseconds)
-            state.pace.update(lags: log.lags(of: living), quorum: quorum, bound: bound)
+            let (end, lagLimit) = (log.endOffset, log.lagLimit)
+            let (followers, newcomers) = replication.replicaIDs(heardAfter: now - Self.silenceMilliseconds)
+            state.pace.update(
+                lags: log.lags(of: followers),
+                newcomerLags: log.lags(of: newcomers),
+                quorum: quorum,
+                lagLimit: lagLimit
+            )
             let holds = state.pace.holdsWrites
-            nextCheck.store(holds ? 0 : end + bound / 8, ordering: .relaxed)
+            nextCheck.store(holds ? 0 : end + CachePace.bound(under: lagLimit) / 8, ordering: .relaxed)
             if holds != wasHolding { storage.core.conditions.change { $0.holdsCacheWrites = holds } }
         }
     }

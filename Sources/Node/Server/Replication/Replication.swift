@@ -194,10 +194,15 @@ package final class Replication: Sendable {
         }
     }
 
-    /// The client ids of the `quorumCandidates` that have confirmed an offset after `time`.
-    func followers(heardAfter time: Int64) -> [Int64] {
-        let ids = quorumCandidates.map(\.id)
-        return state.withLock { state in ids.filter { state.replicas[$0]?.confirmedAt ?? .min > time } }
+    /// The client ids of the `quorumCandidates` that have confirmed an offset after `time`, and of the replicas that are
+    /// on their way to becoming candidates.
+    func replicaIDs(heardAfter time: Int64) -> (followers: [Int64], newcomers: [Int64]) {
+        let candidates = quorumCandidates.map(\.id)
+        let replicas = state.withLock { $0.replicas }.filter {
+            $1.port != 0 && ($1.phase != .online || $1.confirmedAt > time)
+        }
+        let newcomers = replicas.filter { $1.phase != .online || $1.offset < $1.catchUpOffset }
+        return (candidates.filter { replicas[$0] != nil }, Array(newcomers.keys))
     }
 
     /// Whether a full copy for this replica must wait. One that stalls would fall behind again, and each copy slows the

@@ -42,6 +42,7 @@ struct Comparison: SnapshotConsumer {
     private var result = Result()
     private let cluster: KeyWriter
     private let repairs: Repair
+    private let skippedDatabases: Set<Int>
     private let inspector = PayloadInspector()
     private var batch: [StoredKey] = []
     private var batchByteCount = 0
@@ -56,12 +57,14 @@ struct Comparison: SnapshotConsumer {
         _ sources: [some SnapshotSource],
         with cluster: RemoteCluster,
         repairing: Repair,
+        skipping skippedDatabases: Set<Int> = [],
         onPiece: @escaping @Sendable (Int) throws -> Void
     ) throws -> Result {
         let results = concurrently(sources, width: 4) { source in
             var comparison = Comparison(
                 cluster: try KeyWriter(entry: cluster.entry, cluster.access),
-                repairs: repairing
+                repairs: repairing,
+                skippedDatabases: skippedDatabases
             )
             try source.read(into: &comparison, onPiece: onPiece)
             return comparison.result
@@ -79,12 +82,14 @@ struct Comparison: SnapshotConsumer {
         }
     }
 
-    private init(cluster: KeyWriter, repairs: Repair) {
+    private init(cluster: KeyWriter, repairs: Repair, skippedDatabases: Set<Int>) {
+        self.skippedDatabases = skippedDatabases
         self.cluster = cluster
         self.repairs = repairs
     }
 
     mutating func add(_ stored: StoredKey) throws {
+        guard !skippedDatabases.contains(stored.key.database) else { return }
         guard stored.expiry ?? .max > Clock.unixMilliseconds() else { return }
         result.rules.add(stored, inspector)
         batch.append(stored)

@@ -36,11 +36,14 @@ struct CopyTarget: Sendable {
     }
 
     var flushes: Bool { options.flushes }
-    var verifies: Bool { options.verifies && rights.mayVerify && !mayLoseKeys }
+    var verifies: Bool { verifiesOtherDatabases && overflowingDatabases.isEmpty }
+    /// Whether the keys outside of `overflowingDatabases` can be compared.
+    var verifiesOtherDatabases: Bool { options.verifies && rights.mayVerify && !isCache }
     /// Whether copied keys may be evicted. For protected databases, only other keys give way.
-    var mayLoseKeys: Bool {
+    var mayLoseKeys: Bool { isCache || !overflowingDatabases.isEmpty }
+    private var isCache: Bool {
         let isProtected = survey.owners.allSatisfy { options.databases.targets.allSatisfy($0.protects) }
-        return options.allowsEvictions && (options.databases.isWhole || !isProtected) || !overflowingDatabases.isEmpty
+        return options.allowsEvictions && (options.databases.isWhole || !isProtected)
     }
     var deletesKeys: Bool { flushes && keyCount(in: survey) > 0 }
     private var dropsIndexes: Bool { flushes && options.databases.source(of: 0) != nil }
@@ -63,7 +66,7 @@ struct CopyTarget: Sendable {
         let kept =
             "The cluster has \(counted(keyCount(in: survey), "key"))\(place). Those with the same name are replaced, and the others stay; --flush deletes them."
         let evicting = overflowingDatabases.sorted().map {
-            "Database \($0) exceeds its database-maxmemory with these keys, and evicts some. So they are not compared."
+            "Database \($0) exceeds its database-maxmemory with these keys, and evicts some."
         }
         return (flushes || keyCount(in: survey) == 0 ? [] : [kept]) + evicting
             + (rights.mayVerify

@@ -42,6 +42,7 @@ extension RemoteCluster {
                 "Copy \(counted(source.keyCount, "key")) from \(servers) (\(source.product)).",
                 "Follow the changes of the source.",
             ] + (target.verifies ? ["Compare all keys with the source when it gets no more writes."] : [])
+            + (target.verifies || !target.verifiesOtherDatabases ? [] : ["Compare no keys, because some are evicted."])
         var change = Change(plan: (users?.plan ?? []) + target.plan + steps) { [self, target] reporter in
             try users?.create(in: self)
             var present: Set<Key> = []

@@ -51,7 +51,8 @@ extension RemoteCluster {
         let steps =
             try target.plan(for: inventory.definitions)
             + ["Restore about \(keys) of \(parts) into \(counted(target.survey.owners.count, "shard"))."]
-            + (target.verifies ? ["Compare all keys with the backup."] : [])
+            + (target.verifiesOtherDatabases
+                ? ["Compare all keys\(target.verifies ? "" : " that cannot be evicted") with the backup."] : [])
         var change = Change(plan: (users?.plan ?? []) + target.plan + steps) { [self, target, users] reporter in
             try users?.create(in: self)
             var watch = try target.prepare(for: inventory, reporter)
@@ -102,10 +103,15 @@ extension CopyTarget {
         var survey = try watch.settle()
         var (compared, result) = (Survey?.none, Comparison.Result())
         // A failover during a comparison can lose keys that it has seen already.
-        while verifies, compared?.hasSamePrimaries(as: survey) != true {
+        while verifiesOtherDatabases, compared?.hasSamePrimaries(as: survey) != true {
             let tally = newTally()
             // Without a failover, a difference is the write of a client, which must stay.
-            result = try Comparison.run(files, with: cluster, repairing: watch.hasSeenFailover ? .all : .nothing) {
+            result = try Comparison.run(
+                files,
+                with: cluster,
+                repairing: watch.hasSeenFailover ? .all : .nothing,
+                skipping: overflowingDatabases
+            ) {
                 tally.add($0)
             }
             if !result.repaired.isEmpty {
