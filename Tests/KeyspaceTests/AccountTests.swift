@@ -64,7 +64,7 @@ extension Keyspace {
         #expect(keyspace.evict(), "this fills the common pool with candidates")
         let count = keyspace.count(in: 1)
 
-        while keyspace.evict(from: 2) {}
+        while keyspace.reclaim(from: 2) {}
         keyspace.settle()
 
         #expect(keyspace.count(in: 1) == count && keyspace.usedBytes(in: 2) == 0)

@@ -140,7 +140,11 @@ def test_a_long_command_of_a_cache_blocks_no_reader_of_data(cluster):
     "words",
     [
         ("SUNIONSTORE", "{c}", "{b}"),
-        ("EVAL", "local v = redis.call('SCARD', '{b}') redis.call('SELECT', 4) return redis.call('INCRBY', '{c}', v)", 0),
+        (
+            "EVAL",
+            "local v = redis.call('SCARD', '{b}') redis.call('SELECT', 4) return redis.call('INCRBY', '{c}', v)",
+            0,
+        ),
     ],
 )
 def test_a_transaction_across_shards_waits_for_the_cache_keys_that_it_reads(cluster, words):
@@ -272,7 +276,9 @@ def test_a_bulk_load_keeps_pace_with_a_slow_replica(cluster):
 
     assert primary.call("CONFIG", "SET", "client-output-buffer-limit", "replica 256mb 64mb 60") == "OK"
     cluster.wait_for_replicas()
-    assert [fields(primary.call("INFO", "stats"))[name] for name in ("sync_full", "sync_partial_ok")] == synchronizations
+    assert [
+        fields(primary.call("INFO", "stats"))[name] for name in ("sync_full", "sync_partial_ok")
+    ] == synchronizations
     assert role(primary)["connected_slaves"] == "1"
 
 

@@ -1,5 +1,7 @@
 """Each database shows its memory, and `database-maxmemory` keeps it from taking that of the others."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 import tool
@@ -12,12 +14,15 @@ pytestmark = pytest.mark.apus_only
 LIMIT = 1 << 20
 FULL = f"OOM command not allowed when the used memory of database 8 > 'database-maxmemory' ({LIMIT} bytes)."
 VALUE = "x" * 10_000
+DEBUG = ("--enable-debug-command", "yes")
 
 
 def memory(info):
     """Returns the figures of INFO memory by database."""
     lines = {int(name[9:]): value for name, value in fields(info).items() if name.startswith("memory_db")}
-    return {number: {k: int(v) for k, v in (pair.split("=") for pair in line.split(","))} for number, line in lines.items()}
+    return {
+        number: {k: int(v) for k, v in (pair.split("=") for pair in line.split(","))} for number, line in lines.items()
+    }
 
 
 def used(wire, database):
@@ -37,7 +42,7 @@ def fill_queue(wire, database=8, key="jobs"):
 
 @pytest.fixture
 def wire(start, workers):
-    with start("apus", "--database-maxmemory", "8-15 1mb", workers=workers).wire() as opened:
+    with start("apus", "--database-maxmemory", "8-15 1mb", *DEBUG, workers=workers).wire() as opened:
         yield opened
 
 
@@ -74,7 +79,8 @@ def test_a_full_database_refuses_writes_and_the_others_notice_nothing(wire):
 
 
 def test_consumers_can_empty_a_full_queue(wire):
-    assert wire.pipeline([("SELECT", 8), ("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM"), ("XADD", "s", "1-1", "a", 1)])[2]
+    wire.pipeline([("SELECT", 8), ("XGROUP", "CREATE", "s", "g", 0, "MKSTREAM")])
+    assert wire.call("XADD", "s", "1-1", "a", 1) == b"1-1"
     fill_queue(wire)
     script = "local job = redis.call('RPOP', KEYS[1]) return redis.call('SET', KEYS[2], job)"
 
@@ -120,6 +126,42 @@ def test_a_database_evicts_only_its_own_keys(wire, policy):
     wait_for(lambda: 0.9 * LIMIT < used(wire, 8) <= LIMIT)
     assert [wire.pipeline([("SELECT", database), ("DBSIZE",)])[1] for database in (0, 9)] == [300, 50]
     assert bool(write(wire, 8, 200, "permanent")) == policy.startswith("volatile")
+
+
+def test_a_database_that_fits_when_it_is_compressed_keeps_its_keys_in_a_load(start, workers):
+    options = ["--value-compression", "yes", "--maxmemory-policy", "allkeys-lru", "--noeviction-databases", 8]
+    with start("apus", *options, *DEBUG, workers=workers).wire() as wire:
+        assert write(wire, 1, 2000) == write(wire, 8, 2000) == []
+        assert wire.call("CONFIG", "SET", "database-maxmemory", "1,8 8mb") == "OK"
+        wait_for(lambda: max(used(wire, 1), used(wire, 8)) < 4 * LIMIT, 30)
+
+        assert wire.call("DEBUG", "RELOAD") == "OK"
+
+        wait_for(lambda: max(used(wire, 1), used(wire, 8)) < 4 * LIMIT, 30)
+        assert [wire.pipeline([("SELECT", database), ("DBSIZE",)])[1] for database in (1, 8)] == [2000, 2000]
+        assert write(wire, 8, 10, "new") == []
+
+
+def test_a_database_that_can_evict_refuses_no_write_of_parallel_clients(start):
+    node = start("apus", "--database-maxmemory", "1 1mb", "--maxmemory-policy", "allkeys-lru", workers=2)
+
+    def errors(client):
+        with node.wire() as wire:
+            return [error for turn in range(20) for error in write(wire, 1, 200, f"{client}:{turn}:")]
+
+    with ThreadPoolExecutor(4) as pool:
+        assert list(pool.map(errors, range(4))) == [[]] * 4
+
+
+def test_a_lowered_limit_evicts_no_keys_for_a_table_that_is_about_to_shrink(wire):
+    assert wire.call("CONFIG", "SET", "maxmemory-policy", "allkeys-random", "activerehashing", "no") == "OK"
+    assert wire.call("DEBUG", "POPULATE", 300_000, "key", 100) == "OK"
+
+    assert wire.call("CONFIG", "SET", "database-maxmemory", "0 1mb") == "OK"
+
+    wait_for(lambda: used(wire, 0) <= LIMIT, 60)
+    # The table may be only a tenth full, and then takes half of the memory.
+    assert wire.call("DBSIZE") * 130 > 0.4 * LIMIT
 
 
 def test_a_database_that_was_exhausted_evicts_again(wire):
@@ -248,7 +290,7 @@ def test_a_running_move_evicts_no_key(cluster):
     cluster.replica(1).pause()
 
     cluster.begin_atomic_move("{b}", 1)
-    wait_for(lambda: b"waiting-for-paused" in target.call("CLUSTER", "GETSLOTMIGRATIONS")[0], 30)
+    wait_for(lambda: any(b"waiting-for-paused" in each for each in target.call("CLUSTER", "GETSLOTMIGRATIONS")), 30)
 
     assert wire.call("SET", "{c}", 1) == "OK" and source.call("CLUSTER", "CANCELSLOTMIGRATIONS") == "OK"
     wait_for(lambda: b"failed" in target.call("CLUSTER", "GETSLOTMIGRATIONS")[0], 30)
@@ -313,3 +355,16 @@ def test_a_finding_names_the_queue_that_grows(shop, kind, setting):
         assert "database 11" in shop.remedy(kind) and "one shard" in shop.remedy(kind)
         shop.mend(kind)
         assert wire.call("RPUSH", "jobs", 1) == 3001
+
+
+@pytest.mark.not_in_sample
+def test_one_remedy_gives_room_to_the_full_queues_of_all_shards(shop):
+    shop.set("maxmemory", "1gb", "database-maxmemory", "")
+    with shop.wire(shop.nodes[0], shop.nodes[0].gateway_port) as wire:
+        wire.call("FLUSHALL")
+        for database in range(8, 16):
+            wire.pipeline([("SELECT", database), *[("RPUSH", "jobs", VALUE)] * 150])
+        shop.set("database-maxmemory", "8-15 1mb")
+        wait_for(lambda: len(shop.remedies("full-database")) > 1, 30)
+
+        shop.mend("full-database")

@@ -46,6 +46,8 @@ struct EvictionPosition {
 struct EvictionSearch {
     fileprivate var position = EvictionPosition()
     fileprivate var pool = EvictionPool()
+    /// The slot of the key that was evicted last.
+    fileprivate var lastSlot: Int?
 }
 
 extension Keyspace {
@@ -59,8 +61,20 @@ extension Keyspace {
         return evict(by: policy)
     }
 
-    /// Like `evict`, but only among the keys of one database.
-    public func evict(from database: Int) -> Bool {
+    /// Takes one step that frees memory of a database: like `evict`, but only among its keys.
+    ///
+    /// If the last eviction has left its table resizing, the step continues that instead. The old buckets of a large
+    /// table can exceed a limit alone, and all keys would be evicted for them.
+    ///
+    /// - Returns: whether there was a step to take.
+    public func reclaim(from database: Int) -> Bool {
+        if let slot = searchesInDatabases[database]?.lastSlot, self[database].keyCount > 0,
+            self[database][slot].isResizing
+        {
+            charge(database)
+            self[database][slot].moveBuckets(entries: 16, in: environment)
+            return true
+        }
         guard var policy = evictionPolicy, self[database].keyCount > 0 else { return false }
         policy.database = database
         let own = searchesInDatabases.removeValue(forKey: database) ?? EvictionSearch()
@@ -79,6 +93,7 @@ extension Keyspace {
                     policy.order == .random || priority(of: place.entry, policy) >= candidate.priority
                 else { continue }  // The candidate was removed, changed or used since it was sampled.
                 evict(at: place, slot: candidate.slot, in: candidate.database)
+                evictionSearch.lastSlot = candidate.slot
                 return true
             }
         }

@@ -150,7 +150,7 @@ extension ClusterStatus {
             let memory: [String] = [database.bytes.map(byteText) ?? "unknown", database.limit.map(byteText) ?? "none"]
             return ["\(database.number)", "\(database.keys)"] + place + kind + memory
         }
-        let header = ["DATABASE", "KEYS", "SLOT", "SHARD", "PROTECTED", "CACHE", "MEMORY", "LIMIT"]
+        let header = ["DATABASE", "KEYS", "SLOT", "SHARD", "PROTECTED", "CACHE", "MEMORY", "LIMIT PER SHARD"]
         return [""] + Figures.table([header] + rows, numbers: 1...1)
     }
 }

@@ -15,8 +15,10 @@ public final class Freezer {
         case exhausted
     }
 
+    public typealias Position = (database: Int, slot: Int, cursor: UInt64)
+
     @safe private unowned(unsafe) let keyspace: Keyspace
-    private var position = (database: 0, slot: 0, cursor: UInt64(0))
+    private var position: Position = (0, 0, 0)
     /// When the last search for idle values has ended, in Unix milliseconds; 0 during one.
     private var roundEnd: Int64 = 0
     private var hasSampled = false
@@ -62,6 +64,23 @@ public final class Freezer {
         }
         if step == .endOfRound, !exchange(&hasSampled, with: false) { roundEnd = keyspace.now }
         return step == .moved
+    }
+
+    /// Packs the values of the next bucket of a database, idle or not, unless a write has made them hot again.
+    ///
+    /// - Returns: `exhausted` at the end of the database.
+    public func packValues(at own: inout Position, into store: any ColdStore) -> Progress {
+        let (database, common) = (own.database, exchange(&position, with: own))
+        defer { position = common }
+        let step = advance { place in
+            guard position.database == database, patience(place.entry) == 1, isCandidate(place.entry) else {
+                return true
+            }
+            return if case .wait = pack(at: place, store) { false } else { true }
+        }
+        guard step != .endOfRound, position.database == database else { return .exhausted }
+        own = position
+        return step == .moved ? .working : .waiting
     }
 
     /// Makes the less used values of the next buckets colder.

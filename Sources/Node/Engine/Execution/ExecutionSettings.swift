@@ -25,7 +25,7 @@ public struct ExecutionSettings {
     let memoryByteLimit: Int
     let databaseBudget: DatabaseBudget
     /// Whether a database has a limit of its own.
-    let limitsDatabases: Bool
+    public let limitsDatabases: Bool
     public private(set) var hasColdValues = false
     let cold: (idleSeconds: Int, freezesAtOnce: Bool)
     /// The maximum memory of all clients together, in bytes; `Int.max` for no limit.

@@ -327,12 +327,11 @@ public final class Executor {
     /// - Returns: the request that has ended the run, and the reason; nil if all have run.
     @inline(never)
     private func executeBatch(_ session: Session) -> (index: Int, interruption: Interruption)? {
-        let examinesRequests = frame.cacheUse.isOn
         for index in 0..<prepared.count {
             if reply.mark > Self.replyLimitOfRun, index > 0, !isReplaying { return (index, .mustSendReplies) }
+            if frame.cacheUse.isOn { noteRequest(at: index) }
             let request = prepared[index]
             if call.database != frame.preparedDatabase { relocate(request.firstKey) }
-            if examinesRequests { noteRequest(unsafe request.command?.takeUnretainedValue()) }
             func run(_ command: Command) -> Interruption? {
                 execute(command, request.arguments, request.firstKey, session)
             }
@@ -346,6 +345,10 @@ public final class Executor {
         }
         return nil
     }
+
+    /// Keeps the retain of the command out of the loop over the requests.
+    @inline(never)
+    private func noteRequest(at index: Int) { noteRequest(unsafe prepared[index].command?.takeUnretainedValue()) }
 
     @inline(__always)
     private func execute(

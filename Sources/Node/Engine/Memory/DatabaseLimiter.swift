@@ -16,6 +16,7 @@ public final class DatabaseLimiter {
     private var turn = 0
     /// The databases in which the last search has found no key to evict.
     private var exhausted: Set<Int> = []
+    private var packer = DatabasePacker()
 
     init(_ executor: Executor) { (self.executor, core) = (executor, executor.core) }
 
@@ -154,24 +155,31 @@ public final class DatabaseLimiter {
     /// The partitions take turns. Returns whether the time has run out while there were keys to evict.
     private func evict(downTo limit: DatabaseLimit, until deadline: UInt64) -> Bool {
         if !exhausted.isEmpty { exhausted.remove(limit.database) }
+        if executor.settings.hasColdValues {
+            let excess = core.databaseUsage[limit.database] - limit.byteCount
+            let progress = packer.pack(limit, excess: excess, until: deadline, executor)
+            guard progress == .exhausted else { return progress == .working }
+        }
         guard isExceeded(limit), budget.mayEvict(limit.database) else { return false }
         // A single-shard database lies in one partition.
         let home = executor.placement.slot(ofDatabase: limit.database).map(core.partitions.partition(ofSlot:))
         var (fruitless, wasBusy, stepCount) = (0, false, 0)
-        while isExceeded(limit), fruitless < (home == nil ? core.partitions.count : 1) {
+        let partitionCount = home == nil ? core.partitions.count : 1
+        while isExceeded(limit), fruitless < partitionCount {
             turn = (turn + 1) % core.partitions.count
-            var hasEvicted = false
+            var hasFreed = false
             let isFree = executor.tryWithPartitions(.only(home ?? turn)) {
                 // A recovery compares the keys that it has restored, so none may be evicted before its end.
                 guard isBinding, !executor.isPaused, !executor.obstacles.contains(.recovering) else {
                     return wasBusy = true
                 }
-                hasEvicted = executor.call.keyspace(ofSlot: home ?? turn).evict(from: limit.database)
+                hasFreed = executor.call.keyspace(ofSlot: home ?? turn).reclaim(from: limit.database)
             }
-            (fruitless, wasBusy, stepCount) = (hasEvicted ? 0 : fruitless + 1, wasBusy || !isFree, stepCount + 1)
-            if hasEvicted, stepCount % 8 == 0, core.ticks.now() >= deadline { return true }
+            (fruitless, wasBusy, stepCount) = (hasFreed ? 0 : fruitless + 1, wasBusy || !isFree, stepCount + 1)
+            if hasFreed, stepCount % 8 == 0, core.ticks.now() >= deadline { return true }
         }
-        if isExceeded(limit), !wasBusy { exhausted.insert(limit.database) }
+        // That the limit is exceeded proves nothing, because another worker may have just added keys.
+        if fruitless == partitionCount, !wasBusy { exhausted.insert(limit.database) }
         return false
     }
 }

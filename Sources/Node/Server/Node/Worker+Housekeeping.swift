@@ -144,7 +144,7 @@ extension Worker {
         let canContinue = !housekeeping.unfinished.isEmpty && continueMaintenance()
         let isShort =
             executor.settings.hasColdValues && coolValues() || executor.evictor.reclaimInIdleTime()
-            || executor.databaseLimiter.reclaimInIdleTime()
+            || executor.settings.limitsDatabases && executor.databaseLimiter.reclaimInIdleTime()
         if housekeeping.areWorkspacesUnfinished { maintainWorkspaces() }
         return isShort || housekeeping.areWorkspacesUnfinished || canContinue
     }

@@ -36,8 +36,7 @@ struct MemoryAdvice {
     /// - Parameter limits: the value of `database-maxmemory`; nil if it cannot be read.
     func aboutDatabase(isFull: Bool, limits: String?) -> (text: String, remedy: String) {
         let found = databases.filter { _, memory in
-            guard let limit = memory.limit, (memory.unevictableBytes > limit) == isFull else { return false }
-            return FindingKind.isNearlyFull(roomBytes: limit - memory.unevictableBytes, limitBytes: limit)
+            Self.lacksRoom(memory) && (memory.unevictableBytes > memory.limit ?? 0) == isFull
         }
         let verb = isFull ? "refuses writes (OOM)" : "will soon refuse writes"
         // The figures were read a moment after the finding.
@@ -50,9 +49,23 @@ struct MemoryAdvice {
             "\(verb) in database \(largest.number), which uses \(byteText(used)) of its database-maxmemory of "
             + "\(byteText(limit)), and cannot evict its keys."
             + (others.isEmpty ? "" : " The same holds for \(others).")
-        let raised = found.map { "\($0.number) \(max($0.memory.usedBytes, $0.memory.limit ?? 0) / 2 * 3)" }
-        let raise = limits.map { "run \(settingCall("database-maxmemory", ([$0] + raised).joined(separator: " ")))" }
-        return (text, "\(remedy(for: largest.number)) If the nodes have room, \(raise ?? "raise that limit").")
+        let call = limits.map { settingCall("database-maxmemory", ([$0] + raisedLimits).joined(separator: " ")) }
+        let raise = "If the nodes have room, \(call.map { "run \($0)" } ?? "raise that limit")."
+        let stuck = isFull ? " Workers that write when they take a job, such as those of rq and Celery, need that." : ""
+        return (text, "\(remedy(for: largest.number)) \(raise)\(stuck)")
+    }
+
+    /// Pairs for the databases that lack room on any node. CONFIG SET replaces all pairs on all nodes, so the remedies
+    /// of two findings would undo each other if each had only its own.
+    private var raisedLimits: [String] {
+        let needs = survey.nodes.flatMap(\.info.databaseMemory).filter { Self.lacksRoom($0.value) }
+            .map { ($0.key, max($0.value.usedBytes, $0.value.limit ?? 0)) }
+        return Dictionary(needs, uniquingKeysWith: max).sorted { $0.key < $1.key }
+            .map { "\($0.key) \(min($0.value, .max / 2) / 2 * 3)" }
+    }
+
+    private static func lacksRoom(_ memory: InfoFields.DatabaseMemory) -> Bool {
+        memory.limit.map { FindingKind.isNearlyFull(roomBytes: $0 - memory.unevictableBytes, limitBytes: $0) } ?? false
     }
 
     private func remedy(for database: Int) -> String {

@@ -94,10 +94,13 @@ struct RecoveryRun: Sendable {
         }
         let former = plan.damage.survey
         let isNewCluster = begun == nil && plan.damage.dead.isEmpty && plan.lostSlots.count == slotCount
-        guard try cluster.journal(in: survey) == begun,
-            !isNewCluster
-                || survey.isRefusedByArchive == former.isRefusedByArchive && (keepsNoKey || survey.keyCount == 0)
+        guard try cluster.journal(in: survey) == begun, !isNewCluster || keepsNoKey || survey.keyCount == 0
         else { throw AdminError("The cluster has got keys or another recovery since the plan was made.") }
+        guard !isNewCluster || survey.isRefusedByArchive == former.isRefusedByArchive else {
+            throw AdminError(
+                "Since the plan was made, the cluster has found out whose archive it has, or another recovery has run. Run the command again."
+            )
+        }
         return survey
     }
 
