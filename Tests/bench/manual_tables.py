@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+import production_caches
 import production_delays
 import production_failures as failures
 import production_peers
@@ -10,7 +11,10 @@ from pages import Excerpt, PageTable
 RUN = "This run"
 PRODUCTION_RUN = "The run of the recommended set-up"
 #: The tables that `./bench --manual production` writes.
-PRODUCTION_TABLES = ("production-run", "peers", "production", "round-trips", "delays", "failures", "single-shard")
+PRODUCTION_TABLES = (
+    *("production-run", "peers", "production", "round-trips", "delays", "failures"),
+    *("caches", "single-shard"),
+)
 PRODUCTION_CPU = "Production: CPU of all servers"
 PRODUCTION_TRIPS = "Production: round trips"
 SINGLE_SHARD_TRIPS = "A single-shard database: round trips"
@@ -175,6 +179,21 @@ PERFORMANCE = {
     "round-trips": PageTable(
         ("round trips", "Apus", "Redis with WAIT"),
         [Excerpt(PRODUCTION_TRIPS, ("Apus", "Redis with WAIT"), ROUND_TRIPS)],
+    ),
+    "caches": PageTable(
+        ("", *production_caches.COLUMNS),
+        [
+            Excerpt(
+                production_caches.CPU_TITLE,
+                production_caches.COLUMNS,
+                {f"CPU for {name}": name for name in production_caches.CPU_LOADS},
+            ),
+            Excerpt(
+                production_caches.ROUND_TRIP_TITLE,
+                production_caches.COLUMNS,
+                {f"round trips for {name}": name for name in production_caches.ROUND_TRIP_REQUESTS},
+            ),
+        ],
     ),
     "single-shard": PageTable(
         ("", *DEPLOYMENTS),

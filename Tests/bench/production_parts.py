@@ -34,5 +34,6 @@ def for_manual(folder: Path) -> dict[str, Callable[[], object]]:
         "production": partial(report_spread_keys, folder, MANUAL_EFFORT),
         "delays": partial(report_delays, folder, MANUAL_EFFORT),
         "failures": partial(report_failures, folder, MANUAL_EFFORT),
+        "caches": partial(report_caches, folder, replace(MANUAL_EFFORT, scale=1)),
         "single-shard": partial(report_single_shard, folder, replace(MANUAL_EFFORT, round_count=1)),
     }
