@@ -67,7 +67,8 @@ def test_a_restarted_node_loads_and_gets_the_placement_of_its_cluster(start, tmp
 
 
 @covers("forgotten-node", "no-replica")
-def test_a_forgotten_node_is_met_again(shop):
+def test_a_forgotten_node_is_met_again(start, tmp_path):
+    shop = Shop(start, tmp_path, 1)
     node = next(node for key in "ac" if (node := shop.shard(key)[1]) is not shop.nodes[0])
     name = shop.id(node)
     node.kill()

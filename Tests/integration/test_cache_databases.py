@@ -181,6 +181,8 @@ def test_a_database_is_a_cache_only_while_all_living_members_agree(cluster):
 
 def test_only_min_replicas_to_write_refuses_the_writes_of_a_cache(cluster):
     cache, data = connect(cluster, CACHE, "ordinary"), connect(cluster, DATA, "ordinary")
+    # A script that leaves the cache would wait for a change of the fixture that the replica has not confirmed.
+    assert data.call("SET", "{b}", 0) == "OK"
     cluster.replica(0).kill()
     wait_for(lambda: "too-few-replicas" in cluster.primaries[0].info()["cluster_findings"])
 
