@@ -58,6 +58,23 @@ extension Keyspace {
         #expect(keyspace.growth == [1: small - large, 2: large - small])
     }
 
+    @Test func `follows a value whose table resizes while the result of a command is built`() {
+        let keyspace = Keyspace.standalone(databases: 2)
+        let source = keyspace.with("source") { keyspace.make(SortedSetValue.self, under: $0, in: 0) }
+
+        for number in 0..<20_000 {
+            Array("m\(number)".utf8).withBytes { member in
+                _ = keyspace.makeDetached(SortedSetValue.self, key: member) { result in
+                    if source.find(member) == nil { result.insert(member, score: 0) }
+                }
+                source.insert(member, score: 0)
+            }
+        }
+
+        keyspace.checkInvariants()
+        #expect(keyspace.usedBytes(in: 0) == keyspace.accountedBytes(of: keyspace[0][0]))
+    }
+
     @Test func `shrinks by evictions that spare the other databases`() {
         let keyspace = filled()
         keyspace.evictionPolicy = EvictionPolicy(order: .random, isVolatileOnly: false, sampleCount: 5)

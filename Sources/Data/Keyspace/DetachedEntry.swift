@@ -22,7 +22,20 @@ public struct DetachedEntry: ~Copyable {
 
     public func bless() { entry.isBlessed = true }
 
-    /// Lends the entry to `body`.
+    /// Lets `body` add elements. It may read other values, whose tables can resize meanwhile and still belong to the
+    /// database that pays. A value that has failed is half-built, and its size tells nothing.
+    func fill<Failure: Error>(_ body: (Entry) throws(Failure) -> Void) throws(Failure) {
+        let (ownedBytes, usedBytes) = (memory.ownedBytes, entry.usedBytes)
+        do {
+            try body(entry)
+            memory.disown(entry.usedBytes - usedBytes)
+        } catch {
+            memory.disown(memory.ownedBytes &- ownedBytes)
+            throw error
+        }
+    }
+
+    /// Lends the entry to `body`, which must not use other values.
     public func withEntry<Result, Failure: Error>(
         _ body: (Entry) throws(Failure) -> Result
     ) throws(Failure) -> Result {

@@ -151,6 +151,8 @@ extension Keyspace {
 
     /// Like `forEachKey`, but `body` may read the values.
     public func forEachValue(in database: Int, includingHidden: Bool = false, _ body: (Entry) -> Void) {
+        // A search in a value can end the resize of its table.
+        charge(database)
         var cold: [Entry] = []
         forEachKey(in: database, includingHidden: includingHidden) { entry in
             guard entry.isCold else { return body(entry) }

@@ -175,7 +175,7 @@ extension Keyspace {
         _ body: (Value) throws(Failure) -> Void
     ) throws(Failure) -> DetachedEntry {
         let detached = detached(.aggregate(Value.makeEmpty(in: self)), key: key, expiry: expiry)
-        try detached.withEntry { (entry) throws(Failure) in try body(Value(entry: entry, keyspace: self)) }
+        try detached.fill { (entry) throws(Failure) in try body(Value(entry: entry, keyspace: self)) }
         return detached
     }
 }
