@@ -31,8 +31,12 @@ LEAST_FREE_BYTES = 2 << 30
 
 @contextlib.contextmanager
 def folder_of(draw: Draw) -> Iterator[Path]:
-    """The nodes store and send their paths, so all runs of a draw use the same folder, one after the other."""
-    name = f"apus-lockstep-{draw.seed}-{hashlib.sha256(draw.arguments.encode()).hexdigest()[:8]}"
+    """The nodes store and send their paths, so all runs of a draw use the same folder, one after the other.
+
+    Its name leaves out the rounds, because a run that ends early is repeated without those that have not begun.
+    """
+    arguments = replace(draw, rounds=()).arguments
+    name = f"apus-lockstep-{draw.seed}-{hashlib.sha256(arguments.encode()).hexdigest()[:8]}"
     has_room = MEMORY.is_dir() and shutil.disk_usage(MEMORY).total >= LEAST_FREE_BYTES
     folder = (MEMORY if has_room else Path(tempfile.gettempdir())).resolve() / name
     while True:
