@@ -317,18 +317,7 @@ extension Chunk {
 
 private func check(_ keyspace: Keyspace) {
     keyspace.checkInvariants()
-    for database in 0..<keyspace.databaseCount {
-        keyspace.forEachKey(in: database) { entry in
-            switch entry.type {
-            case .string, .boxed: break
-            case .list: ListValue(entry: entry, keyspace: keyspace).checkInvariants()
-            case .set: SetValue(entry: entry, keyspace: keyspace).checkInvariants()
-            case .sortedSet: SortedSetValue(entry: entry, keyspace: keyspace).checkInvariants()
-            case .hash: HashValue(entry: entry, keyspace: keyspace).checkInvariants()
-            case .stream: StreamValue(entry: entry, keyspace: keyspace).checkInvariants()
-            }
-        }
-    }
+    keyspace.checkValues()
 }
 
 /// Returns all keys with their values, element by element.

@@ -53,6 +53,8 @@ def test_a_command_needs_no_more_reference_counting_than_before(measured, comman
     assert measured[command].references <= THRESHOLDS[command]["references"]
 
 
+# Nodes that wait for a processor do more work for the same requests.
+@pytest.mark.alone
 def test_a_request_through_the_gateway_needs_no_more_instructions_than_before():
     measured = {name: round(sum(costs.values())) for name, costs in cluster_instructions.measure().items()}
 
