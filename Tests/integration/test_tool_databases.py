@@ -235,6 +235,12 @@ def test_the_console_shows_a_database_and_its_keys(start, browser):
 
     browser.open(Web(ports[1]).url)
     browser.wait_for(".databases td", tool.address(nodes[0]))
+    for node in nodes:
+        assert node.call("CONFIG", "SET", "database-maxmemory", "8 3mb") == "OK"
+    assert call(nodes[0].gateway, 8, "SETRANGE", "{a}large", 1 << 20, "x") == (1 << 20) + 1
+    browser.wait_for(".databases td", "3 MiB")
+    browser.wait_for(".databases td", "1.3 MiB")  # The allocator rounds the block up to 1.25 MiB.
+    assert call(nodes[0].gateway, 8, "DEL", "{a}large") == 1
     browser.open(Web(ports[2]).url + "/#/keys")
     browser.type("[name=database]", "8" + ENTER)
     browser.click(".keys button")
