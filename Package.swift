@@ -51,7 +51,7 @@ let groups = [
     "Data": ["ColdValues", "Commands", "Keyspace", "Persistence", "Scripting"],
     "Cluster": ["Cluster", "Coordination"],
     "Features": ["Arrays", "Features", "JSON", "ScatterGather", "Search", "Sketches", "TimeSeries", "VectorSets"],
-    "Node": ["Engine", "Library", "Metrics", "NodeCommands", "Server", "Storage"],
+    "Node": ["Engine", "Library", "LogFormat", "Metrics", "NodeCommands", "Server", "Storage"],
     "Gateway": ["Gateway", "Transactions"],
     "Archive": ["Archive", "ArchiveRules", "Archiver", "Extraction", "Feed", "Standby"],
     "Tools": ["Admin", "ClusterTool", "Console", "apus", "apus-reference"],
@@ -99,8 +99,7 @@ let belowEngine = ["Protocol", "Keyspace", "Cluster", "Persistence", "Configurat
 let belowServer =
     belowEngine + [
         "Coordination", "Engine", "Transactions", "System", "Link", "Storage", "Gateway", "Archive", "ArchiveRules",
-        "Archiver",
-        "ColdValues",
+        "Archiver", "ColdValues", "LogFormat",
     ]
 
 let package = Package(
@@ -151,9 +150,10 @@ let package = Package(
             on: ["CCurl", "COpenSSL", "CZstd", "Protocol", "Cluster", "Configuration", "System"],
             settings: small
         ),
-        floor("Storage", on: belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link"]),
+        floor("LogFormat", on: ["Protocol", "Configuration", "Commands", "Engine", "Transactions", "Archive"]),
+        floor("Storage", on: belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link", "LogFormat"]),
         floor("Gateway", on: belowEngine + ["Engine", "Transactions", "System", "Link"]),
-        floor("ArchiveRules", on: ["Protocol", "Cluster", "Configuration", "Archive"], settings: small),
+        floor("ArchiveRules", on: ["Protocol", "Cluster", "Configuration", "Archive", "LogFormat"], settings: small),
         floor(
             "Archiver",
             on: belowEngine + ["Archive", "ArchiveRules", "Engine", "Storage", "System"],
@@ -179,7 +179,10 @@ let package = Package(
             on: ["CHTTP", "CPages", "Protocol", "Cluster", "Configuration", "System", "Server", "Admin"],
             settings: small
         ),
-        floor("Feed", on: ["Protocol", "Cluster", "Commands", "Engine", "Transactions", "Storage", "Archive"]),
+        floor(
+            "Feed",
+            on: ["Protocol", "Cluster", "Commands", "Engine", "Transactions", "LogFormat", "Storage", "Archive"]
+        ),
         floor("Extraction", on: belowServer + ["Server", "NodeCommands", "Admin", "Feed"]),
         floor("Standby", on: belowServer + ["Server", "Features", "Admin", "Feed", "Extraction"], settings: small),
         .target(
@@ -266,11 +269,12 @@ let package = Package(
             dependencies: modules(
                 belowEngine + [
                     "Engine", "Transactions", "Link", "Storage", "Archive", "NodeCommands", "Feed", "Standby",
-                    "Extraction",
+                    "Extraction", "LogFormat",
                 ]
             ),
             swiftSettings: rules
         ),
+        tests(of: "LogFormat", with: "Archive", "Cluster", "Engine", "Link", "Protocol", "Transactions"),
         tests(of: "Link", with: "Cluster", "Protocol", "System"),
         tests(of: "Server", with: "NodeCommands", "Metrics", "Storage", "System", "Engine"),
     ]

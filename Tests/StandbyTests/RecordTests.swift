@@ -4,6 +4,7 @@ import ApusArchive
 import ApusCluster
 import ApusEngine
 import ApusLink
+import ApusLogFormat
 import ApusNodeCommands
 import ApusProtocol
 import ApusStorage
@@ -51,7 +52,7 @@ import Testing
             bytes[place...place] = Array(repeating: UInt8.random(in: 0...255, using: &random), count: round % 11)[...]
             #expect(FeedCursor(bytes.text) == nil || bytes.text == cursor)
             bytes.withBytes { bytes in
-                let decoder = LogDecoder(
+                let decoder = GroupDecoder(
                     at: LogPoint(timeline: 1, offset: 0),
                     database: 0,
                     CommandFamilies.standardTable,

@@ -3,6 +3,7 @@
 package import ApusArchive
 internal import ApusConfiguration
 package import ApusFeed
+internal import ApusLogFormat
 internal import ApusNodeCommands
 package import ApusProtocol
 internal import ApusStorage

@@ -6,6 +6,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusCoordination
+internal import ApusLogFormat
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
@@ -190,15 +191,16 @@ struct CutWriter {
                 return true
             }
         }
+        var database: Int?
         for leg in part.route.legs {
-            try LogReader(archive: archive, leg: leg, assumedSettings: assumedSettings).read(
+            database = try LogReader(archive: archive, leg: leg, assumedSettings: assumedSettings).read(
                 from: leg.offsets.lowerBound,
                 until: cut.time,
+                database: database,
                 onObject: progress.add
             ) { entry in
                 observer(entry, node.commands)
                 switch entry {
-                case .move: break
                 case .time(let marked): time = marked
                 case .settings(let settings): try node.adopt(settings)
                 case .unloggedChange:
@@ -207,7 +209,8 @@ struct CutWriter {
                     )
                 case .partialCopy(let isPartial): node.hasPartialCopy = isPartial
                 case .record(let record): follow(record)
-                case .command(let command): try node.run(command)
+                case .change(let change): try node.run(change.words)
+                case .control(_, let words): try node.run(words)
                 }
             }
             try node.finishLog()

@@ -3,9 +3,9 @@
 // A decision never has an earlier time than its intents. So only the end of each log is read a second time.
 
 internal import ApusArchive
+internal import ApusLogFormat
 internal import ApusPersistence
 internal import ApusProtocol
-internal import ApusStorage
 internal import ApusTransactions
 
 struct Decisions {
@@ -57,8 +57,11 @@ extension Archive {
             while let item = try reader.next() {
                 switch item {
                 case .fact(let field, let value) where field.text == Record.name:
-                    guard value.withBytes({ PlacementRule(record: $0) }) == nil else { continue }
-                    if let record = try value.withBytes({ try Record($0, in: name) }) { records.append(record) }
+                    switch value.withBytes({ LogRecord($0) }) {
+                    case .transaction(let record): records.append(record)
+                    case .unreadable: throw ArchiveError(unreadableTransactionIn: name)
+                    default: continue
+                    }
                 case .fact(let field, let value) where field.text == ReplaySettings.recordName:
                     settings = value.withBytes { ReplaySettings(record: $0) }
                 case .fact(let field, let value) where field.text == ReplaySettings.memoryLimitName:

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusLogFormat
 internal import ApusProtocol
 
 /// A key that both ends of a move have counts on the source, because the target may have a stale copy from a MIGRATE
@@ -11,7 +12,7 @@ struct ImportedWrites: Sendable {
     private let slots: SlotSet
     private let startTime: Int64
     private var keys: Set<KeyName> = []
-    private var (time, database, isMove) = (Int64(0), 0, false)
+    private var time: Int64 = 0
 
     /// - Parameter slots: those that the shard imports.
     init(in slots: SlotSet, since startTime: Int64) { (self.slots, self.startTime) = (slots, startTime) }
@@ -19,12 +20,10 @@ struct ImportedWrites: Sendable {
     mutating func follow(_ entry: LogReader.Entry, _ table: CommandTable) {
         switch entry {
         case .time(let marked): time = marked
-        case .move: isMove = true
-        case .command(let words):
+        case .change(let change) where !change.isMove && time >= startTime:
+            let words = change.words
             guard let command = table.command(recordedAs: words), command.arity.allows(words.count) else { return }
-            if command.traits.contains(.selectsDatabase) { return database = Int(parseInteger(words[1]) ?? 0) }
-            guard !exchange(&isMove, with: false), time >= startTime else { return }
-            command.forEachKey(in: words, selected: database, databaseCount: Int(Int32.max)) {
+            command.forEachKey(in: words, selected: change.database ?? 0, databaseCount: Int(Int32.max)) {
                 keys.insert(KeyName(words[$0].array, in: $1))
             }
         default: break

@@ -1,11 +1,9 @@
 // Turns the objects of a timeline back into the entries of its log.
 
 internal import ApusArchive
-internal import ApusCommands
 internal import ApusEngine
-internal import ApusPersistence
+internal import ApusLogFormat
 internal import ApusProtocol
-internal import ApusStorage
 internal import ApusTransactions
 
 struct LogReader {
@@ -20,10 +18,10 @@ struct LogReader {
         case unloggedChange
         /// Whether the shard is a standby in the middle of a copy from here on.
         case partialCopy(Bool)
-        /// The next change only moves a key within the cluster.
-        case move
-        /// A change, SELECT, MULTI or EXEC, under its original name. It is valid during the visit.
-        case command(Arguments)
+        /// It is valid during the visit.
+        case change(LogChange)
+        /// SELECT, MULTI, EXEC, or the PING with a rule of placement. A replay runs it, too. It is valid during the visit.
+        case control(LogVerb, Arguments)
     }
 
     let archive: Archive
@@ -61,91 +59,74 @@ struct LogReader {
     }
 
     /// Visits the entries from the start of a command up to the first mark after a time.
+    ///
+    /// - Parameter database: the one that the log has selected at the start, if that is known.
+    /// - Returns: the one that it has selected at the end.
+    @discardableResult
     func read(
         from start: Int64,
         until end: Int64,
+        database: Int? = nil,
         onObject: (_ byteCount: Int) -> Void = { _ in },
         _ visit: (Entry) throws -> Void
-    ) throws {
-        let reader = AOFReader()
+    ) throws -> Int? {
+        let decoder = LogDecoder(at: start, database: database, assuming: assumedSettings)
         // The records of a MULTI count only with its EXEC.
-        var (offset, held) = (start, [Record]?.none)
+        var held: [Record] = []
         // A mark resets the settings, but their record usually follows it.
-        var (settings, visited, mayDiffer) = (assumedSettings, ReplaySettings?.none, true)
-        func visitSettings() throws {
-            mayDiffer = false
-            if exchange(&visited, with: settings) != settings { try visit(.settings(settings)) }
-        }
-        func take(_ words: Arguments) throws {
-            if mayDiffer { try visitSettings() }
-            if words.count == 1, words[0].isWord("MULTI") { held = [] }
-            if words.count == 1, words[0].isWord("EXEC") {
-                for record in held.take() ?? [] { try visit(.record(record)) }
+        var (visited, mayDiffer) = (ReplaySettings?.none, true)
+        func visitAfterSettings(_ entry: Entry) throws {
+            if exchange(&mayDiffer, with: false), exchange(&visited, with: decoder.settings) != decoder.settings {
+                try visit(.settings(decoder.settings))
             }
-            if !Self.changesNothing(words[0]) { try visit(.command(words)) }
+            try visit(entry)
         }
         try archive.fetch(names(from: start, until: end)) { name, content in
             let range = name.range ?? 0..<0
-            let part = offset..<min(range.upperBound, leg.offsets.upperBound)
+            let part = decoder.endOffset..<min(range.upperBound, leg.offsets.upperBound)
             try content.get().withBytes {
-                reader.append($0[Int(part.lowerBound - range.lowerBound)..<Int(part.upperBound - range.lowerBound)])
+                decoder.append($0[Int(part.lowerBound - range.lowerBound)..<Int(part.upperBound - range.lowerBound)])
             }
-            offset = part.upperBound
             onObject(range.count)
-            while let words = try next(of: reader, in: name) {
-                guard words.count == 2, words[0].isWord("PING") else {
-                    if let original = settings.original(of: words) {
-                        try withExtendedLifetime(original) { try take(original.arguments) }
-                    } else {
-                        try take(words)
-                    }
-                    continue
-                }
-                if let mark = Mark(words[1]) {
+            while let unit = try next(of: decoder, in: name) {
+                switch unit {
+                case .change(let change): try visitAfterSettings(.change(change))
+                case .control(let verb, let words):
+                    if verb == .exec { for record in held { try visitAfterSettings(.record(record)) } }
+                    if verb != .select { held = [] }
+                    try visitAfterSettings(.control(verb, words))
+                case .record(.mark(let mark), _):
                     guard mark.time <= end else { return false }
                     try visit(.time(mark.time))
-                    (settings, mayDiffer) = (assumedSettings, true)
-                } else if let named = ReplaySettings(record: words[1]) {
-                    (settings, mayDiffer) = (named, true)
-                } else if UnloggedChanges.isRecord(words[1]) {
-                    try visit(.unloggedChange)
-                } else if words[1].begins(with: Call.moveRecord) {
-                    try visit(.move)
-                } else if PlacementRule(record: words[1]) != nil {
-                    try visit(.command(words))
-                } else if let record = try? StandbyRecord(words[1]), record.role != .joining {
+                    mayDiffer = true
+                case .record(.settings, _): mayDiffer = true
+                case .record(.unloggedChange, _): try visit(.unloggedChange)
+                case .record(.placement, let words): try visit(.control(.ping, words))
+                case .record(.standby(let record), _) where record.role != .joining:
                     try visit(.partialCopy(record.role == .copying))
-                } else if let record = try Record(words[1], in: name) {
-                    if mayDiffer { try visitSettings() }
-                    if held == nil { try visit(.record(record)) } else { held?.append(record) }
+                case .record(.transaction(let record), _):
+                    if decoder.isInMulti { held.append(record) } else { try visitAfterSettings(.record(record)) }
+                case .record(.unreadable(.transaction), _): throw ArchiveError(unreadableTransactionIn: name)
+                case .record: break
                 }
             }
             return true
         }
+        return decoder.database
     }
 
-    private func next(of reader: AOFReader, in name: ObjectName) throws -> Arguments? {
-        do {
-            while let item = try reader.next() { if case .command(let words) = item, words.count > 0 { return words } }
-            return nil
-        } catch {
-            throw ArchiveError("The object \(name) is damaged: \(error).", badObject: "\(name)")
+    private func next(of decoder: LogDecoder, in name: ObjectName) throws -> LogUnit? {
+        do { return try decoder.next() } catch {
+            throw ArchiveError(
+                "The object \(name) is damaged: the log has \(error.finding) near the offset \(decoder.offset).",
+                badObject: "\(name)"
+            )
         }
-    }
-
-    private static func changesNothing(_ name: Bytes) -> Bool {
-        name.isWord("PING") || name.isWord("REPLCONF") || name.isWord("CLUSTER") || name.isWord("PUBLISH")
-            || name.isWord("SPUBLISH")
     }
 }
 
-extension Record {
-    init?(_ bytes: Bytes, in name: ObjectName) throws {
-        do {
-            guard let record = try Record(bytes) else { return nil }
-            self = record
-        } catch {
-            throw ArchiveError("The object \(name) has a transaction that this version of Apus cannot read.")
-        }
+extension ArchiveError {
+    init(unreadableTransactionIn name: ObjectName) {
+        self.init("The object \(name) has a transaction that this version of Apus cannot read.")
     }
 }

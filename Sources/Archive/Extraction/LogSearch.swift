@@ -6,8 +6,8 @@
 internal import ApusAdmin
 internal import ApusArchive
 internal import ApusCommands
+internal import ApusLogFormat
 internal import ApusProtocol
-internal import ApusStorage
 internal import ApusTransactions
 
 struct LogSearch {
@@ -77,9 +77,17 @@ struct LogSearch {
         // A participant logs its changes and its release in one MULTI, whose matches `groupCount` counts.
         var (hits, groupCount) = ([Hit]()[...], Int?.none)
         try read(leg, from: start, until: end) { [query, table, isWanted] entry in
+            func match(_ arguments: Arguments) {
+                guard query.matches(arguments, table) else { return }
+                isInRange = isInRange ?? isWanted(time)
+                guard isInRange == true else { return }
+                hits = hits.suffix(query.limit)
+                hits.append(Hit(time: time, text: Self.text(of: arguments), timelines: [timeline]))
+                groupCount? += 1
+            }
             switch entry {
             case .time(let marked): (time, isInRange) = (marked, nil)
-            case .unloggedChange, .move: break
+            case .unloggedChange: break
             case .settings(let new): settings = new
             case .record(.intent(let intent)):
                 intents[intent.id] = OpenIntent(
@@ -91,15 +99,11 @@ struct LogSearch {
                 let since = intents.removeValue(forKey: id)?.since ?? 0
                 for index in hits.indices.suffix(groupCount ?? 0) { hits[index].transaction = (id, since) }
             case .record, .partialCopy: break
-            case .command(let arguments):
-                if arguments[0].isWord("MULTI") { groupCount = 0 }
-                if arguments[0].isWord("EXEC") { groupCount = nil }
-                guard query.matches(arguments, table) else { return }
-                isInRange = isInRange ?? isWanted(time)
-                guard isInRange == true else { return }
-                hits = hits.suffix(query.limit)
-                hits.append(Hit(time: time, text: Self.text(of: arguments), timelines: [timeline]))
-                groupCount? += 1
+            case .change(let change): match(change.words)
+            case .control(let verb, let words):
+                if verb == .multi { groupCount = 0 }
+                if verb == .exec { groupCount = nil }
+                match(words)
             }
         }
         found += hits

@@ -8,6 +8,7 @@ internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLogFormat
 internal import ApusNodeCommands
 internal import ApusProtocol
 internal import ApusServer

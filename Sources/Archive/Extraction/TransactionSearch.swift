@@ -4,6 +4,7 @@ internal import ApusAdmin
 internal import ApusArchive
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusLogFormat
 internal import ApusProtocol
 internal import ApusSystem
 internal import ApusTransactions
@@ -57,9 +58,9 @@ struct TransactionSearch {
         try log.read(from: offset, until: .max) { entry in
             switch entry {
             case .time(let marked): time = marked
-            case .command(let words) where words[0].isWord("MULTI") || words[0].isWord("EXEC"):
-                (isInUnit, hasChanges) = (words[0].isWord("MULTI"), false)
-            case .command(let words): hasChanges = hasChanges || isInUnit && !words[0].isWord("SELECT")
+            case .control(let verb, _) where verb == .multi || verb == .exec:
+                (isInUnit, hasChanges) = (verb == .multi, false)
+            case .change: hasChanges = isInUnit
             case .record(.intent(let intent)):
                 let isNew = open.updateValue(intent, forKey: intent.id) == nil
                 if isNew, time <= end, state.slots.contains(intent.participant.slot) {

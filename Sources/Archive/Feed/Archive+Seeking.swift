@@ -68,7 +68,7 @@ extension Archive {
             return point.offset
         }
         let first = LogPoint(timeline: point.timeline, offset: mark.offset)
-        let decoder = LogDecoder(at: first, database: 0, options.table, assuming: options.assumedSettings)
+        let decoder = GroupDecoder(at: first, database: 0, options.table, assuming: options.assumedSettings)
         var end = first.offset
         let decoded: Void? = try? Array(tail.dropFirst(Int(first.offset - start))).withBytes { bytes in
             try decoder.decode(bytes) { item in
@@ -118,7 +118,7 @@ extension Archive {
         }
         guard let leg = cut.parts.compactMap(\.route.legs.last).first(where: { $0.timeline.id == point.timeline })
         else { return 0 }
-        let decoder = LogDecoder(
+        let decoder = GroupDecoder(
             at: LogPoint(timeline: point.timeline, offset: leg.offsets.lowerBound),
             database: 0,
             options.table,

@@ -5,8 +5,8 @@
 package import ApusArchive
 internal import ApusCluster
 package import ApusCommands
+package import ApusLogFormat
 internal import ApusProtocol
-package import ApusStorage
 package import ApusTransactions
 
 /// Thread: one at a time.
@@ -239,7 +239,7 @@ package final class Feed {
         if wantedLog?.nextObjects().isEmpty != false { hasListedAll = try listForWantedLog() }
         newcomer = lineage.firstNewcomer(besides: logs.map(\.history), after: cursor.time)
         let (before, isNew) = (logs.map(\.timeline), try admitNewcomer())
-        do { try readObjects() } catch is LogDecoder.UnknownDatabase {
+        do { try readObjects() } catch is GroupDecoder.UnknownDatabase {
             guard cursor.positions.contains(where: { $0.database == nil }) else {
                 throw FeedBreak(
                     kind: .unloggedChange,

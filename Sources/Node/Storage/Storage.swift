@@ -3,6 +3,7 @@
 package import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
+internal import ApusLogFormat
 package import ApusProtocol
 package import ApusSystem
 package import Synchronization

@@ -5,7 +5,7 @@ internal import ApusSystem
 
 /// Gives its time to the changes that follow it.
 package struct Mark: Equatable, Sendable {
-    private static let name = "apus-mark"
+    package static let name = "apus-mark"
     private static let prefix = Array(name.utf8) + [Envelope.format]
     private static let command = Array("*2\r\n$4\r\nPING\r\n$".utf8)
 

@@ -3,7 +3,7 @@
 package import ApusProtocol
 
 package struct MarkContext: Equatable, Sendable {
-    private static let name = "apus-context"
+    package static let name = "apus-context"
 
     /// The one that the log has selected.
     package let database: Int

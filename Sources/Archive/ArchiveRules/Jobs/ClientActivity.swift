@@ -1,11 +1,10 @@
 // Finds out from a log until when its primary has had writing clients.
 
 internal import ApusArchive
+internal import ApusLogFormat
 internal import ApusProtocol
 
 struct ClientActivity: Sendable {
-    /// A primary without clients logs these, too, for its replicas and for Sentinel.
-    private static let idleCommands: Set = ["PING", "REPLCONF", "SELECT", "PUBLISH", "MULTI", "EXEC"]
     private static let deletions: Set = ["DEL", "UNLINK", "HDEL", "SREM"]
 
     /// The logical times just after the last of each; 0 for none.
@@ -17,21 +16,20 @@ struct ClientActivity: Sendable {
 
     /// - Parameter bytes: empty if the piece of the log is lost.
     mutating func scan(_ bytes: Bytes, of name: ObjectName) {
-        var (scanner, time) = (ReplyScanner(), name.time)
-        repeat {
-            // Only a busy primary cuts its log within a command.
-            guard let range = try? scanner.next(in: bytes), bytes[range].begins(with: "*"),
-                case let words = bytes[range].elements,
-                let command = words.first?.string.text.uppercased()
-            else { return changeEnd = max(changeEnd, name.time) }
-            if command == "PING", words.count == 2, let mark = Mark(words[1].string) {
-                time = min(mark.time + 1, name.time)
-            }
-            if Self.deletions.contains(command) {
+        let decoder = LogDecoder()
+        decoder.append(bytes)
+        var time = name.time
+        while let unit = try? decoder.next() {
+            switch unit {
+            case .record(.mark(let mark), _): time = min(mark.time + 1, name.time)
+            case .change(let change) where Self.deletions.contains(change.words[0].text.uppercased()):
                 deletionEnd = max(deletionEnd, time)
-            } else if !Self.idleCommands.contains(command) {
-                changeEnd = max(changeEnd, time)
+            case .change: changeEnd = max(changeEnd, time)
+            // A primary without clients logs these, too.
+            case .record, .control: break
             }
-        } while scanner.start < bytes.count
+        }
+        // Only a busy primary cuts its log within a command.
+        if bytes.isEmpty || decoder.offset < bytes.count { changeEnd = max(changeEnd, name.time) }
     }
 }

@@ -4,7 +4,6 @@ internal import ApusArchive
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusProtocol
-internal import ApusStorage
 internal import ApusTransactions
 
 final class ShardLog {
@@ -27,7 +26,7 @@ final class ShardLog {
     /// The first tick that had no room. From there on, the log is only searched for the ends of earlier transactions.
     private(set) var overflow: Tick?
     private(set) var hasUnloggedChange = false
-    private var decoder: LogDecoder
+    private var decoder: GroupDecoder
     private let byteLimit: Int64
     /// The objects that were listed, and not read yet.
     private var listed: Set<ObjectName> = []
@@ -46,7 +45,7 @@ final class ShardLog {
     /// - Parameter time: the log before the position has all earlier changes.
     init(at position: FeedCursor.Position, time: Int64, _ history: ShardHistory, _ options: Feed.Options) {
         (self.position, self.history, byteLimit) = (position, history, options.bufferByteLimit)
-        decoder = LogDecoder(
+        decoder = GroupDecoder(
             at: position.next,
             database: position.database,
             options.table,
@@ -126,7 +125,7 @@ final class ShardLog {
         }
     }
 
-    private func take(_ item: LogDecoder.Item) throws {
+    private func take(_ item: GroupDecoder.Item) throws {
         switch item {
         case .mark(let mark):
             let tick = Tick(

@@ -6,6 +6,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLogFormat
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem

@@ -1,5 +1,6 @@
 // The primary of this node, as its connection shows it.
 
+internal import ApusLogFormat
 internal import ApusProtocol
 
 /// Thread: the first worker's.

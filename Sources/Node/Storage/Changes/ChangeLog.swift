@@ -7,6 +7,7 @@
 package import ApusCommands
 package import ApusEngine
 internal import ApusKeyspace
+internal import ApusLogFormat
 internal import ApusPersistence
 package import ApusProtocol
 internal import ApusSystem
@@ -312,7 +313,11 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     }
 
     package func follow(record: Bytes) {
-        if UnloggedChanges.isRecord(record) { noteLocalChange() } else { marker?.follow(record: record) }
+        switch LogRecord.Kind(of: record) {
+        case .unloggedChange: noteLocalChange()
+        case .mark: marker?.follow(record: record)
+        default: break
+        }
     }
 
     package func willRecordFlush() { marker?.willRecordFlush() }

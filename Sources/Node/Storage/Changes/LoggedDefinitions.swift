@@ -5,22 +5,21 @@ internal import ApusCommands
 package import ApusCoordination
 package import ApusEngine
 internal import ApusKeyspace
+internal import ApusLogFormat
 internal import ApusPersistence
 internal import ApusProtocol
 internal import Synchronization
 
 /// Thread: any.
 package final class LoggedDefinitions: Sendable {
-    package static let recordName = "apus-definitions"
+    package static let recordName = LogRecord.definitionsName
 
     private let loaded = Mutex(SharedTable())
     /// The entries in the present part of the file.
     private let written = Mutex<(part: AOFManifest.Part?, digest: UInt64, table: SharedTable)>((nil, 0, SharedTable()))
 
-    func follow(record: Bytes) {
-        guard record.begins(with: Self.recordName),
-            let table = SharedTable(file: record[Self.recordName.count..<record.count].array)
-        else { return }
+    func follow(_ record: LogRecord?) {
+        guard case .definitions(let file) = record, let table = SharedTable(file: file) else { return }
         loaded.withLock { _ = $0.merge(table.entries) }
     }
 

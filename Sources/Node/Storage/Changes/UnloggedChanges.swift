@@ -1,12 +1,11 @@
 // Tracks whether the data have changes that the change log lacks. An archive cannot replay its way across them, so a
 // primary begins a new timeline. Replicas and files remember the fact until they become the data of a primary.
 
-package import ApusProtocol
+internal import ApusLogFormat
 
-package struct UnloggedChanges {
-    /// The name of the AUX field in an RDB file, and the argument of the PING for replicas and the append-only file.
-    static let recordName = "apus-unlogged-change"
-    static let command = ChangeGroup.command(["PING", recordName])
+struct UnloggedChanges {
+    /// Tells the replicas and the append-only file.
+    static let command = ChangeGroup.command(["PING", LogRecord.unloggedChangeName])
 
     /// Scripts can hide changes at each call, and each timeline costs a base.
     private static let scriptPauseMilliseconds: Int64 = 600_000
@@ -14,10 +13,6 @@ package struct UnloggedChanges {
     private(set) var exist = false
     /// In steady milliseconds.
     private var nextTimeForScripts = Int64.min
-
-    package static func isRecord(_ bytes: Bytes) -> Bool {
-        bytes.count == recordName.utf8.count && bytes.text == recordName
-    }
 
     /// Returns whether this is the first one.
     @discardableResult

@@ -5,6 +5,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLogFormat
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
@@ -67,7 +68,7 @@ package final class KeyLoader {
         case .fact(let name, _) where name.text == DumpHeader.redisHistory: hasRedisHistory = true
         case .fact(let name, let value) where name.text == DumpHeader.placementVersion:
             try place(by: PlacementRule(.spread, version: UInt32(value.text) ?? 0))
-        case .fact(let name, _) where name.text == UnloggedChanges.recordName:
+        case .fact(let name, _) where name.text == LogRecord.unloggedChangeName:
             storage.loading.withLock { $0.hasUnloggedChanges = true }
         case .end:
             try place(by: .initial)

@@ -4,6 +4,7 @@ internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
+internal import ApusLogFormat
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
@@ -232,9 +233,10 @@ extension Storage {
                     if let loader = keys { try storing(path, loader.finish) }
                     keys = nil
                     try replay.add(arguments, isFromRedis: !reader.hasBlocks)
-                    if arguments.count == 2, arguments[0].isWord("PING") {
-                        loggedDefinitions.follow(record: arguments[1])
-                        if UnloggedChanges.isRecord(arguments[1]) { loading.withLock { $0.hasUnloggedChanges = true } }
+                    switch LogRecord.Kind(carriedBy: arguments) {
+                    case .definitions: loggedDefinitions.follow(LogRecord(arguments[1]))
+                    case .unloggedChange: loading.withLock { $0.hasUnloggedChanges = true }
+                    default: break
                     }
                     position = nil
                 case .logOffset(let offset): logOffset = offset

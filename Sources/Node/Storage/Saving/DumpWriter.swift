@@ -4,6 +4,7 @@ package import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 package import ApusKeyspace
+internal import ApusLogFormat
 internal import ApusPersistence
 package import ApusProtocol
 internal import ApusSystem
@@ -64,7 +65,7 @@ struct DumpHeader: Sendable {
                 ("repl-offset", "\(log.endOffset)"),
             ]
         }
-        if log.hasUnloggedChanges { facts.append((UnloggedChanges.recordName, "1")) }
+        if log.hasUnloggedChanges { facts.append((LogRecord.unloggedChangeName, "1")) }
         if !isBase { facts += storage.host.slotImports.map { (Self.slotImport, $0) } }
         let rule = storage.core.partitions.placementCell.rule
         if rule.placement == .spread, rule.version > 0 { facts.append((Self.placementVersion, "\(rule.version)")) }

@@ -1,19 +1,21 @@
 // Divides the primary's stream into parts that are applied as a whole: commands, and complete transactions.
 
 internal import ApusCommands
-internal import ApusProtocol
+package import ApusProtocol
 
 /// Thread: one.
-struct StreamScanner {
+package struct StreamScanner {
     /// The number of bytes of an incomplete transaction that were examined already.
     private var knownByteCount = 0
+
+    package init() {}
 
     /// Returns how many bytes of `input` can run now: either the complete commands before the next transaction, or one
     /// transaction.
     /// 0 if the first of them is not complete yet.
     ///
     /// - Parameter isInTransaction: whether `input` continues a transaction that has begun before it.
-    mutating func nextPart(of input: Bytes, isInTransaction: Bool) -> Int {
+    package mutating func nextPart(of input: Bytes, isInTransaction: Bool) -> Int {
         var (offset, isOpen) = (knownByteCount, isInTransaction || knownByteCount > 0)
         while let command = Self.command(of: input, at: offset) {
             if isOpen, command.name.isWord("EXEC") || command.name.isWord("DISCARD") {

@@ -1,8 +1,8 @@
 // The settings of a primary on which the meaning of its log depends. Replicas have their own configuration, but the
 // reader of an archive has none. So these settings follow each mark and stand in each base, unless all are defaults.
 
-internal import ApusCommands
-internal import ApusConfiguration
+package import ApusCommands
+package import ApusConfiguration
 package import ApusProtocol
 
 package struct ReplaySettings: Equatable, Sendable {
@@ -33,7 +33,7 @@ package struct ReplaySettings: Equatable, Sendable {
         }
     }
 
-    init(_ configuration: Configuration, _ table: CommandTable) {
+    package init(_ configuration: Configuration, _ table: CommandTable) {
         // The new names of commands such as CONFIG are secrets that no replay needs.
         for (name, command) in table.named where name != command.name {
             let forms = [command] + command.subcommands

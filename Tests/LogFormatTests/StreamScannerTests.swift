@@ -1,13 +1,12 @@
 // Tests how a replica divides the replication stream into parts that it applies as a whole, such as transactions.
 
+import ApusLink
+import ApusLogFormat
 import ApusProtocol
 import Testing
 
-@testable import ApusServer
-@testable import ApusStorage
-
 @Suite struct `The primary's stream` {
-    private func command(_ words: String...) -> [UInt8] { ChangeGroup.command(words) }
+    private func command(_ words: String...) -> [UInt8] { Request(words: words.map { Array($0.utf8) }).encoded }
 
     /// The sizes of the parts of `stream` if it arrives in pieces of `pieceByteCount` bytes.
     private func parts(of stream: [UInt8], pieceByteCount: Int) -> [Int] {

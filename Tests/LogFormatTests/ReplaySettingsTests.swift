@@ -1,7 +1,7 @@
 // The record that tells the reader of an archive the settings of its writer.
 
+import ApusLogFormat
 import ApusProtocol
-import ApusStorage
 import Testing
 
 @Suite struct `Replay settings` {
