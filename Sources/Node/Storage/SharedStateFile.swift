@@ -10,16 +10,13 @@ internal import Synchronization
 package final class SharedStateFile: Sendable {
     private let encoder = Mutex(SharedTableEncoder())
     private let nodesPath: String
-    private var path: String { nodesPath + ".shared" }
+    var path: String { nodesPath + ".shared" }
 
     package init(_ configuration: Configuration) { nodesPath = configuration.clusterConfigFile }
 
     /// Returns the saved table. A node without nodes.conf is new, and must not bring old entries into its cluster.
     package func load() throws(Refusal) -> SharedTable {
-        guard Files.size(nodesPath) > 0 else {
-            Files.remove(path)
-            return SharedTable()
-        }
+        guard Files.size(nodesPath) > 0 else { return SharedTable() }
         guard let bytes = Files.read(path) else {
             guard errno == ENOENT else { throw Refusal("Cannot read \(path): \(SystemError(path).reason)") }
             return SharedTable()
@@ -32,6 +29,9 @@ package final class SharedStateFile: Sendable {
         }
         return table
     }
+
+    /// A new node calls this before it saves its first nodes.conf.
+    package func remove() { Files.remove(path) }
 
     /// Only the owner may read the file, because it has the hashes of passwords.
     package func save(_ table: SharedTable) throws(SystemError) {

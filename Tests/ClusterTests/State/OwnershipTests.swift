@@ -1,5 +1,6 @@
 // Tests epochs and slots: which claim wins, and what an unknown node cannot change.
 
+import ApusCoordination
 import ApusSimulator
 import Testing
 
@@ -42,6 +43,18 @@ import Testing
 
         #expect(cluster.subject.state.myself.slots.ranges == [0..<2, 3..<4096], "slot 1 had no owner")
         #expect(cluster.subject.effects.contains(.dropKeys(of: SlotSet([5000, 9000]))))
+    }
+
+    @Test(arguments: [(["10.0.0.9:7000"], 0), ([], 2)])
+    func `for loaded keys is made by a new node only if it has no seeds`(seeds: [String], count: Int) throws {
+        var subject = try FourNodes().subject
+        var configuration = subject.state.configuration
+        configuration.seeds = seeds.compactMap { SeedNode($0) }
+        subject.state = ClusterState(configuration: configuration, random: SeededGenerator(seed: 1), at: subject.now)
+
+        subject.state.keysWereLoaded(of: SlotSet([1, 3]), at: subject.now)
+
+        #expect(subject.state.myself.slots.count == count)
     }
 
     @Test func `with a smaller epoch is answered with an UPDATE`() throws {

@@ -15,6 +15,8 @@ extension ClusterCore {
     /// Whether this node has loaded or copied the data of its shard.
     package var hasData: Bool { position.hasData }
     package var holdsKeys: Bool { keyReport.holdsKeys }
+    /// Whether this node must take no part in a new cluster, which would serve the slots of its data without them.
+    package var barsFormation: Bool { isUnformed && (keyReport.holdsKeys || keyReport.hasDataAside) }
     /// Whether this node is a primary whose data are the newest of its shard.
     var hasCurrentData: Bool { myself.isPrimary && !isYielding && !standing.isUnproven }
 

@@ -5,6 +5,8 @@ struct KeyReport: Sendable {
     private static let shortestAnnouncement = Duration.seconds(2)
 
     var holdsKeys = false
+    /// Whether the folder of this node has data files that a start has set aside.
+    var hasDataAside = false
     /// When the keys were announced; nil if the last announcement said that there are none.
     private var announcedAt: Instant?
 

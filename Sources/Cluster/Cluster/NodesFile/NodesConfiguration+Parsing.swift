@@ -43,6 +43,17 @@ extension NodesConfiguration {
         guard hasMyself else { throw NodesConfigurationError(line: lines.count, reason: .noMyself) }
     }
 
+    /// Whether the file from which this was parsed has lost its end. Such a file may name only this node and its slots.
+    ///
+    /// A server writes the epochs last. Only a file without shard ids may be one that was written by hand without them.
+    package func wasCutShort(_ bytes: [UInt8]) -> Bool {
+        entries.contains { $0.shard != nil }
+            && !bytes.split(separator: UInt8(ascii: "\n")).contains {
+                let fields = Self.fields(of: $0)
+                return fields.first == "vars" && fields.dropLast().contains("lastVoteEpoch")
+            }
+    }
+
     /// Runs before all other checks, because the lines of a newer format may look damaged.
     private static func checkFormat(_ lines: [ArraySlice<UInt8>]) throws(NodesConfigurationError) {
         for (position, line) in lines.enumerated() where line.starts(with: "vars apusFormat ".utf8) {

@@ -110,8 +110,12 @@ extension ClusterState {
 
     // MARK: After a restart
 
+    /// Records that this node has set data files aside. It then joins a cluster, but forms none.
+    package mutating func noteDataAside() { core.keyReport.hasDataAside = true }
+
     /// Handles the slots that have keys after the server has loaded its files. This node takes those without an owner,
-    /// and deletes the keys of those that were moved to other nodes after the files were written.
+    /// unless it has seeds and no slot yet. It deletes the keys of those that were moved to other nodes after the files
+    /// were written.
     ///
     /// - Parameter savedAt: when the files last had all data of this node. A replica with keys of its shard can be
     ///   elected, unless that is too long ago.
@@ -140,7 +144,13 @@ extension ClusterState {
         let foreign = SlotSet(
             loaded.filter { (core.slots.owner(of: $0) ?? .myself) != .myself && core.slots.importing[$0] == nil }
         )
-        if !unowned.isEmpty {
+        if !unowned.isEmpty, core.myself.slots.isEmpty, !core.configuration.seeds.isEmpty {
+            core.log(
+                .warning,
+                "This node has keys in slots without a known owner, and takes none of them, because the cluster of its "
+                    + "seeds may own them. If they belong to no cluster, start it once without cluster-seeds"
+            )
+        } else if !unowned.isEmpty {
             core.log(.notice, "This node takes the slots \(unowned), because it has keys in them and no node owns them")
             for slot in unowned { core.slots.importing[slot] = nil }
             core.setOwner(of: unowned, to: .myself)

@@ -19,6 +19,13 @@ struct Formation: Sendable {
         .map { (index: $0, address: state.core.address(of: $0)) }.sorted { $0.address < $1.address }.map(\.index)
         let needed = max(settings.nodeCount, settings.replicaCount + 1)
         guard founders.count >= needed, founders.contains(.myself) else {
+            if let holder = state.core.workingMembers.first(where: {
+                reports[state.nodes[$0].id]?.flags.contains(.holdsKeys) == true
+            }) {
+                return
+                    "\(founders.count) of \(needed) nodes have met. \(state.core.address(of: holder)) does not count, "
+                    + "because it has keys or has set data files aside. Its log names the remedy."
+            }
             return "\(founders.count) of \(needed) nodes have met."
         }
         let seeds = Set(state.configuration.seeds)
@@ -56,7 +63,7 @@ struct Formation: Sendable {
     }
 
     func receive(proposal: Promise, from sender: NodeIndex, on link: LinkID, _ core: inout ClusterCore) {
-        guard core.awaitsFormation, core.autopilotRecord.promise == nil, !core.holdsKeys,
+        guard core.awaitsFormation, core.autopilotRecord.promise == nil, !core.barsFormation,
             proposal.founder == core.nodes[sender].id
         else { return }
         core.changeRecord { $0.promise = proposal }

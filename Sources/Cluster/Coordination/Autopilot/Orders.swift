@@ -60,7 +60,8 @@ struct Orders: Sendable {
         let facts: [(Report.Flags, Bool)] = [
             (.isOn, state.configuration.autopilot.isOn), (.isBusy, isBusy(state)), (.isDraining, record.isDraining),
             (.isGrowing, record.isGrowing),
-            (.isInStep, state.core.isInStep), (.holdsKeys, state.core.holdsKeys), (.hasLeft, record.hasLeft),
+            (.isInStep, state.core.isInStep), (.hasLeft, record.hasLeft),
+            (.holdsKeys, state.core.holdsKeys || state.core.barsFormation),
             (.cannotServe, state.core.health != .ok || usage.refusesWrites),
             (.awaitsCopy, state.awaitsCopy),
             (.lacksCopy, state.myself.isReplica && !state.core.hasData), (.hasShed, hasShed(state.core)),

@@ -146,17 +146,25 @@ extension Node {
             var commitments: Commitments?
             nodesFile = file
             let bytes = try file.load()
+            let strayFiles = StrayFiles(configuration, storage.readingRules(configuration), log)
             if !bytes.isEmpty {
                 let saved = try NodesConfiguration(parsing: bytes, busUsesTLS: clusterConfiguration.usesTLS)
+                guard !saved.wasCutShort(bytes) else {
+                    throw Self.damage(of: path, "it ends before its line “vars currentEpoch … lastVoteEpoch …”")
+                }
+                try strayFiles.keepUnusedLog()
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 commitments = Commitments(state)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")
                 state.yieldAfterRestart(trustsFiles: configuration.savesEachChange && storage.hasManifest)
                 replication.writeQuorum.isYielding = state.isYielding
             } else {
+                try strayFiles.keepDataWithoutIdentity()
+                SharedStateFile(configuration).remove()
                 state = ClusterState(configuration: clusterConfiguration, random: random, at: now)
                 log.notice("No cluster configuration found, I'm \(state.myself.id)")
             }
+            if strayFiles.reportKeptData() { state.noteDataAside() }
             state.restore(sharedState.table.withLock { $0 })
             return try ClusterThread(
                 node: self,
@@ -169,13 +177,22 @@ extension Node {
             )
         } catch let error as StartFailure {
             throw error
+        } catch let error as StrayFiles.Failure {
+            throw StartFailure(error.text)
         } catch let error as SystemError {
             throw StartFailure("Cannot use the cluster config file \(path): \(error)")
         } catch let error as NodesConfigurationError where error.isNewerFormat {
             throw StartFailure("Cannot use the cluster config file \(path): \(error.text)")
         } catch {
-            let reason = (error as? NodesConfigurationError)?.text ?? "\(error)"
-            throw StartFailure("Unrecoverable error: corrupted or unreadable cluster config file \(path): \(reason)")
+            throw Self.damage(of: path, (error as? NodesConfigurationError)?.text ?? "\(error)")
         }
+    }
+
+    private static func damage(of path: String, _ reason: String) -> StartFailure {
+        StartFailure(
+            "Unrecoverable error: corrupted or unreadable cluster config file \(path): \(reason). Put a copy of this "
+                + "node's file in its place, which may be old. Without one, delete the file, and start the node with "
+                + "cluster-seeds. It then sets its data files aside, and joins as a new node."
+        )
     }
 }

@@ -117,7 +117,7 @@ package final class AppendOnlyFile: @unchecked Sendable {
         guard unsafe access(configuration.directory, W_OK) == 0 else { throw SystemError("create \(folder)") }
     }
 
-    private static func folder(_ configuration: Configuration) -> String {
+    static func folder(_ configuration: Configuration) -> String {
         "\(configuration.directory)/\(configuration.appendFolderName)"
     }
 

@@ -1,0 +1,140 @@
+// Keeps the data files that a cluster node would misuse or overwrite, because it has lost another of its files.
+//
+// They may be the only copy of a shard. So the start moves them into a folder `set-aside-<Unix seconds>` in `dir`, before
+// it saves nodes.conf or loads anything. A start that is interrupted here finds the same state again.
+
+package import ApusConfiguration
+internal import ApusLogFormat
+package import ApusPersistence
+internal import ApusProtocol
+package import ApusSystem
+internal import Glibc
+
+/// The caller must have locked nodes.conf.
+package struct StrayFiles {
+    package struct Failure: Error { package let text: String }
+
+    private static let folderPrefix = "set-aside-"
+
+    private let configuration: Configuration
+    private let rules: RDBReadingRules
+    private let log: Log
+    private var logFolder: String { AppendOnlyFile.folder(configuration) }
+    private var sharedPath: String { SharedStateFile(configuration).path }
+    private var logParts: [String] {
+        names(in: logFolder).filter { !$0.hasSuffix(".manifest") }.map { "\(logFolder)/\($0)" }
+    }
+
+    package init(_ configuration: Configuration, _ rules: RDBReadingRules, _ log: Log) {
+        (self.configuration, self.rules, self.log) = (configuration, rules, log)
+    }
+
+    /// For a node without nodes.conf. If it has seeds, their cluster may own the slots of its keys.
+    package func keepDataWithoutIdentity() throws(Failure) {
+        let files = [configuration.dumpPath, "\(configuration.directory)/\(configuration.appendFileName)"]
+        guard !configuration.clusterSeeds.isEmpty, (files + logParts).contains(where: mayHaveKeys) else { return }
+        let folder = try setAside([sharedPath] + files + [logFolder])
+        log.warning(
+            "This node has data files, but \(configuration.clusterConfigFile) is missing or empty, and the cluster of its "
+                + "seeds may own their slots. It has moved the files to \(folder), and starts as a new, empty node."
+        )
+    }
+
+    /// For a node with nodes.conf. If nodes.conf.shared is lost, so is a shared `appendonly yes`. The node would not load
+    /// its append-only file, and would replace that file when the members have sent the setting again.
+    package func keepUnusedLog() throws(Failure) {
+        let dumpTime = Files.modificationTime(configuration.dumpPath) ?? .min
+        guard !configuration.isAppendOnly, configuration.isBusAuthenticated, Files.size(sharedPath) <= 0,
+            logParts.contains(where: { Files.modificationTime($0) ?? .min > dumpTime }),
+            logParts.contains(where: mayHaveKeys)
+        else { return }
+        let folder = try setAside([logFolder])
+        log.warning(
+            "The append-only file has the newest data of this node, but appendonly is off, and \(sharedPath) is missing. "
+                + "The node has moved that file to \(folder), and starts without it."
+        )
+    }
+
+    /// Logs the remedy for each folder that this or an earlier start has made. Returns whether there is one.
+    package func reportKeptData() -> Bool {
+        let folders = names(in: configuration.directory).filter { $0.hasPrefix(Self.folderPrefix) }
+        for folder in folders.map({ "\(configuration.directory)/\($0)" }) {
+            let hasLog =
+                Files.isFolder("\(folder)/\(configuration.appendFolderName)")
+                || Files.size("\(folder)/\(configuration.appendFileName)") > 0
+            let names = [
+                ("dbfilename", \Configuration.dumpFileName), ("appenddirname", \.appendFolderName),
+                ("appendfilename", \.appendFileName),
+            ].filter { configuration[keyPath: $1] != Configuration()[keyPath: $1] }
+            let options =
+                (hasLog ? " --appendonly yes" : "") + names.map { " --\($0) \(configuration[keyPath: $1])" }.joined()
+            log.warning(
+                "\(folder) has data files that this node has set aside. If the cluster has their keys, delete the folder. "
+                    + "If their slots are down, run `apus cluster recover`, with --without-data if there is no archive. "
+                    + "If keys are missing then, start `apus server --dir \(folder) --port PORT\(options)`, and run "
+                    + "`apus cluster import PORT --node NODE --until-idle`. This node forms no new cluster until you "
+                    + "move the folder out of \(configuration.directory) and restart it."
+            )
+        }
+        return !folders.isEmpty
+    }
+
+    private func names(in folder: String) -> [String] {
+        var names: [String] = []
+        try? Files.forEachName(in: folder) { names.append($0) }
+        return names.sorted()
+    }
+
+    /// Reads an RDB file or a part of the append-only file up to its first key or change. A damaged file counts, too.
+    private func mayHaveKeys(_ path: String) -> Bool {
+        guard Files.size(path) > 0, !Files.isFolder(path) else { return false }
+        let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
+        guard file >= 0 else { return true }
+        defer { close(file) }
+        let reader = AOFReader(rules)
+        do {
+            while true {
+                let count = unsafe reader.fill(atMost: 64 << 10) { unsafe read(file, $0, $1) }
+                guard count > 0 else { return try count < 0 || reader.finish() != .complete }
+                while let item = try reader.next() {
+                    switch item {
+                    case .preamble(.key): return true
+                    case .command(let words) where LogVerb(words[0]) == .change: return true
+                    default: continue
+                    }
+                }
+            }
+        } catch {
+            return true
+        }
+    }
+
+    /// Moves those of the paths that exist into a new folder, and returns that folder.
+    private func setAside(_ paths: [String]) throws(Failure) -> String {
+        var number = Clock.unixMilliseconds() / 1000
+        var folder: String { "\(configuration.directory)/\(Self.folderPrefix)\(number)" }
+        while Files.isFolder(folder) { number += 1 }
+        do throws(SystemError) {
+            try Files.makeFolder(folder)
+            // Without a `dbfilename`, the path of the RDB file is that of `dir`.
+            for path in paths where !path.hasSuffix("/") && Files.modificationTime(path) != nil {
+                let target = "\(folder)/\(path.split(separator: "/").last ?? "")"
+                if path == sharedPath {
+                    // It lies beside nodes.conf, which may be on another file system.
+                    try Files.move(path, to: target, copyingThrough: target + ".tmp")
+                } else if unsafe rename(path, target) != 0 {
+                    throw SystemError("rename \(path)")
+                }
+                try Files.syncFolder(of: target)
+                try Files.syncFolder(of: path)
+            }
+        } catch {
+            unsafe rmdir(folder)
+            throw Failure(
+                text: "This node has lost a part of its files, and cannot move its data files to \(folder): \(error). "
+                    + "Move them out of \(configuration.directory) yourself, and start the node again."
+            )
+        }
+        return folder
+    }
+}
