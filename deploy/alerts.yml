@@ -21,7 +21,7 @@ groups:
           summary: "A script blocks keys of {{ $labels.instance }}. Send SCRIPT KILL or FUNCTION KILL."
       - alert: ApusRefusesCommands
         # The other kinds have alerts of their own.
-        expr: apus_finding{job="apus", severity="error", kind!~"cluster-down|slow-script|failing-disk|diverged-replica"}
+        expr: apus_finding{job="apus", severity="error", kind!~"cluster-down|slow-script|failing-disk|diverged-replica|lost-data"}
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -157,6 +157,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No election can replace {{ $labels.instance }} ({{ $labels.kind }}). Run apus cluster check."
+      - alert: ApusShardLostData
+        expr: apus_finding{job="apus", kind="lost-data"}
+        labels: {severity: critical}
+        annotations:
+          summary: "The shard of {{ $labels.instance }} has restarted without its data. Run apus cluster recover."
+      - alert: ApusQuorumLowered
+        expr: apus_finding{job="apus", kind="lowered-quorum"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} confirms writes with too few copies since a recovery. Start new nodes."
       - alert: ApusSlotMigrationFailed
         expr: delta(apus_slot_migrations{job="apus", direction="export", state="failed"}[15m]) > 0
         labels: {severity: warning}

@@ -263,6 +263,26 @@ tests:
         eval_time: 11m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
 
+  - name: ApusShardLostData
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="lost-data", severity="error"}', values: 1x1}
+      - {series: 'apus_finding{job="apus", instance="good", kind="paused", severity="error"}', values: 1x1}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusShardLostData", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{job="apus", instance="bad", kind="lost-data", severity="critical"}', value: 1}]
+
+  - name: ApusQuorumLowered
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="lowered-quorum", severity="warning"}', values: 1x11}
+      - {series: 'apus_finding{job="apus", instance="good", kind="paused", severity="error"}', values: 1x11}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusQuorumLowered", alertstate="firing"})
+        eval_time: 11m
+        exp_samples: [{labels: '{job="apus", instance="bad", kind="lowered-quorum", severity="warning"}', value: 1}]
+
   - name: ApusSlotMigrationFailed
     interval: 1m
     input_series:

@@ -112,6 +112,9 @@ package struct ArchiveState: Sendable {
         }
         status.hasNewGap = status.hasNewGap || facts.loss != nil
         status.isPending = isPending
+        if progress?.wholeSince != nil, progress?.timeline == facts.timeline {
+            status.restorableTime = progress?.restorableTime
+        }
         return status
     }
 

@@ -13,6 +13,8 @@ package struct ArchiveStatus: Sendable {
     /// The age of the newest time at which this shard can be restored, or all shards if others hold it back.
     /// Nil if there is none, or this node has no slots.
     package var ageMilliseconds: Int64?
+    /// The store has a base of this node's timeline, and its log before this logical time.
+    package var restorableTime: Int64?
     /// Whether the node has slots, or has not uploaded all log of those that it had.
     package var isPending = false
     package var failure: String?

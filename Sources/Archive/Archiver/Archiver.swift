@@ -351,12 +351,6 @@ package final class Archiver: Sendable {
         return rules.withLock { (isOn || $0.hasDiskFailure) && $0.isPending }
     }
 
-    /// Does what an operator does by creating the file `adopt`.
-    package func giveConsent() throws {
-        if let spool = parts.withLock({ $0.spool }) { try spool.write([], to: SpoolSite.consentFile) }
-        endRest()
-    }
-
     package func resetStatistics() { send(.statisticsReset) }
 }
 

@@ -8,6 +8,7 @@ internal import Synchronization
 
 final class SpoolSite: ArchiveSite, Sendable {
     static let consentFile = "adopt"
+    static let consentField = "from"
     private static let identityFile = "identity"
 
     private let spool: Spool
@@ -24,6 +25,10 @@ final class SpoolSite: ArchiveSite, Sendable {
 
     var consentPath: String { spool.path(Self.consentFile) }
     var hasConsent: Bool { Files.modificationTime(consentPath) != nil }
+    var consentedTime: Int64? {
+        spool.lines(of: Self.consentFile).first { $0.count == 2 && $0[0] == Self.consentField }
+            .flatMap { Int64($0[1]) }.flatMap { $0 < LogicalClock.limit ? $0 : nil }
+    }
     var spoolInode: UInt64 { spool.inode }
     var hasEnded: Bool { lifecycle.hasEnded }
 

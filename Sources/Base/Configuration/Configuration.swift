@@ -302,7 +302,14 @@ public struct Configuration: Sendable {
     /// Whether the append-only file is on with `appendfsync always`, so that replies wait for the disk.
     public var savesEachChange: Bool { isAppendOnly && appendSync == .always }
     /// The number of replicas that must have a write before it is acknowledged; 0 means that replies do not wait.
-    public var replicaWriteQuorum = 0
+    public var replicaWriteQuorum: Int {
+        get { min(configuredWriteQuorum, loweredWriteQuorum ?? .max) }
+        set { configuredWriteQuorum = newValue }
+    }
+    /// The directive `replica-write-quorum`.
+    package var configuredWriteQuorum = 0
+    /// Set while a primary has too few replicas after a recovery. It is no directive.
+    package var loweredWriteQuorum: Int?
     public var replicaWriteQuorumMilliseconds = 5000
     public var minReplicasToWrite = 0
     public var minReplicasMaxLagSeconds = 10

@@ -34,7 +34,7 @@ extension Directive {
             aliases: ["slave-serve-stale-data"]
         )
         .meaning("Lets a replica answer reads while it has no link to its primary."),
-        Directive("replica-write-quorum", \.replicaWriteQuorum, .integer(int32))
+        Directive("replica-write-quorum", \.configuredWriteQuorum, .integer(int32))
             .meaning("The number of replicas that must have a write before the client gets its reply."),
         Directive("replica-write-quorum-timeout", \.replicaWriteQuorumMilliseconds, .integer(1...int32.upperBound))
             .meaning("The milliseconds for which a reply waits for the write quorum."),

@@ -79,6 +79,12 @@ extension ClusterState {
         }
     }
 
+    /// Unlike `share`, this works in each cluster. Without an authenticated bus, only this node has the entries.
+    package mutating func record(_ values: [SharedKey: [UInt8]?], at now: Instant) {
+        core.now = now
+        withService(Sharing.self) { $0.record(values, &$1.core) }
+    }
+
     public mutating func noteApplied(_ outcomes: [SharedOutcome], at now: Instant) {
         core.now = now
         withService(Sharing.self) { $0.noteApplied(outcomes, &$1.core) }

@@ -84,6 +84,8 @@ public struct Conditions: Sendable {
     package var standby = StandbyMode()
     /// Lost slots whose data are not back yet (`RecoveryJournal`).
     public var recoveringSlots = SlotSet()
+    /// The greatest `Session.recoveryRun` since the start.
+    public var recoveryRun: Int64 = 0
     /// Whether clients cannot write, because this node is a replica.
     public var isReadOnly = false
     /// Whether clients cannot read, because this replica is not in sync with its primary and `replica-serve-stale-data`

@@ -93,7 +93,7 @@ extension Metric {
         perReplica("apus_replica_lag_bytes", in: .bytes, "The changes that a replica has not confirmed.") {
             max(0, $1.endOffset - $0.offset)
         }
-        series("apus_replica_write_quorum", help: "The directive `replica-write-quorum`.") {
+        series("apus_replica_write_quorum", help: "The directive `replica-write-quorum`, or less after a recovery.") {
             $0.configuration.replicaWriteQuorum
         }
     }

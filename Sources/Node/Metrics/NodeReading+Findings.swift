@@ -3,6 +3,7 @@
 internal import ApusArchiveRules
 internal import ApusCluster
 internal import ApusConfiguration
+internal import ApusCoordination
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
@@ -58,6 +59,8 @@ extension NodeReading {
             ),
             (.commentAsSecret, configuration.clusterSecretFileContent.mistakenComment != nil),
             (.unfinishedRecovery, takesWrites && !configuration.recovery.isEmpty),
+            (.lostData, hasLostData(conditions.slotMap)),
+            (.loweredQuorum, takesWrites && configuration.replicaWriteQuorum < configuration.configuredWriteQuorum),
             (.contendedKeys, core.isClusterEnabled && !core.transactions.contendedKeys(at: now).isEmpty),
             (.misplacedKeys, node.placement.hasMisplacedKeys),
             (.outdatedPlacement, conditions.slotMap?.placementRule.map(contradictsDirective) == true),
@@ -85,6 +88,14 @@ extension NodeReading {
             configuration.clusterSecret.isEmpty, configuration.clusterSecretFile.isEmpty
         else { return false }
         return node.users.withLock { $0.all.contains { !$0.isOpen } }
+    }
+
+    /// Without an authenticated bus, only the node that has noticed a loss knows of it.
+    private func hasLostData(_ map: SlotMap?) -> Bool {
+        guard let map else { return false }
+        return node.sharedState.dataLosses.withLock { $0 }.contains { loss in
+            configuration.isBusAuthenticated ? loss.slots.contains(where: map.isMine) : loss.node == map.ownID
+        }
     }
 
     /// A file without the directive contradicts no rule.

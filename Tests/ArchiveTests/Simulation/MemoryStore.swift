@@ -63,6 +63,7 @@ final class MemorySite: ArchiveSite {
     let (consentPath, hasEnded) = ("adopt", false)
     let spoolInode: UInt64
     var hasConsent = false
+    var consentedTime: Int64?
     var files: [(name: ObjectName, bytes: [UInt8])] = []
     var identity: [String: String] = [:]
     private var nameCount = 0

@@ -66,7 +66,7 @@ package struct Admission: Sendable {
         // A lifecycle rule deletes each object by its own age, and an old encryption key may be retired.
         let refreshes = archive.firstOwner == nil || renews && isKeeper
         if refreshes { try archive.write(archive.firstOwner ?? name.owner, as: Archive.rootName) }
-        let end = hasConsent ? try adopt(archive, &takeovers, isOwner: isOwner) : nil
+        let end = hasConsent ? try adopt(archive, &takeovers, isOwner: isOwner, from: site.consentedTime) : nil
         let isCurrent = isKnown && token.map(identity.isCurrent) == true
         if refreshes || !isNamed || !isCurrent {
             try archive.write("", as: "owners/\(name.owner)")
@@ -119,7 +119,11 @@ package struct Admission: Sendable {
     }
 
     /// Fences the former writers, if there are any, and returns the end of the archive.
-    private func adopt(_ archive: Archive, _ takeovers: inout Takeovers, isOwner: Bool) throws -> Int64 {
+    ///
+    /// - Parameter start: the adoption is not earlier, so that no time counts at which new nodes have stood empty.
+    private func adopt(_ archive: Archive, _ takeovers: inout Takeovers, isOwner: Bool, from start: Int64?) throws
+        -> Int64
+    {
         let report = try archive.report()
         var end = max(takeovers.lastTime + 1, report?.lastTime ?? 0)
         try archive.list("log", from: end) { name in
@@ -136,7 +140,7 @@ package struct Admission: Sendable {
         // Another node of this cluster may have adopted the archive meanwhile, and begun to upload.
         let former = exchange(&takeovers, with: try archive.takeovers())
         guard !isOwner || hasRival, former.lastAdoption == takeovers.lastAdoption else { return end }
-        let adoption = ObjectName(.takeover, of: 0, at: max(end, takeovers.lastTime))
+        let adoption = ObjectName(.takeover, of: 0, at: max(end, takeovers.lastTime, start ?? 0))
         try archive.write(name.owner, as: "\(adoption)")
         takeovers.add(adoption)
         return adoption.time

@@ -8,6 +8,8 @@ package protocol ArchiveSite {
     /// The path of the file `adopt`, for messages.
     var consentPath: String { get }
     var hasConsent: Bool { get }
+    /// The logical time from which the consent holds; nil if it holds from the end of the archive.
+    var consentedTime: Int64? { get }
     /// A copy of the spool has another one.
     var spoolInode: UInt64 { get }
     /// Whether the node stops, so that long jobs should end.

@@ -15,6 +15,9 @@ struct Restart: Sendable {
     /// Whether this primary waits with a write quorum, because its files may be old.
     var doubtsFiles: Bool { wait.map { $0.rule != .protectsCopies } ?? false }
 
+    /// Whether a member has heard of a change that this primary made before its restart.
+    var hadChanges: Bool { start?.recollectedOffset ?? 0 > 0 }
+
     /// Whether files that should have all changes end before one that a member knows of, so they are an old copy.
     private var lacksChanges: Bool {
         guard let start, start.trustsFiles, !start.hasServed, let loaded = start.loaded else { return false }

@@ -30,6 +30,7 @@ extension ClusterState {
     }
 
     /// Whether this primary goes on without data, although a silent replica may have them.
+    package var hadChangesBeforeRestart: Bool { restart.hadChanges }
     package var hasLateCopies: Bool { !restart.lateCopies.isEmpty }
     /// Whether this primary has restarted, and a replica that may have the only data is overdue.
     package var awaitsCopy: Bool { core.isYielding ? handOver.offers.obstacle != nil : hasLateCopies }

@@ -38,6 +38,8 @@ package enum FindingKind: String, Sendable, Encodable {
     case archiveGap = "archive-gap"
     case commentAsSecret = "comment-as-secret"
     case unfinishedRecovery = "unfinished-recovery"
+    case lostData = "lost-data"
+    case loweredQuorum = "lowered-quorum"
     case misplacedKeys = "misplaced-keys"
     case outdatedPlacement = "outdated-placement"
     case contendedKeys = "contended-keys"
@@ -63,12 +65,12 @@ package enum FindingKind: String, Sendable, Encodable {
         case .failingDisk, .outOfMemory, .tooFewReplicas, .loading, .slowScript, .paused, .tooManyClients,
             .staleReplica, .divergedReplica, .forgottenNode, .clusterDown, .undecidedHandOver, .unreachableNode,
             .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction, .misplacedKeys,
-            .unfinishedRecovery, .superseded, .fullDatabase:
+            .unfinishedRecovery, .superseded, .fullDatabase, .lostData:
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
             .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby, .sickDisk,
-            .stallingProcess, .nearlyFull, .nearlyFullDatabase:
+            .stallingProcess, .nearlyFull, .nearlyFullDatabase, .loweredQuorum:
             .warning
         }
     }

@@ -15,6 +15,8 @@ public struct SharedKey: Hashable, Comparable, Sendable {
         /// The definition of an index.
         public static let definition = Kind(rawValue: 3)
         public static let role = Kind(rawValue: 4)
+        /// A `RecoveryRecord`.
+        package static let recovery = Kind(rawValue: 5)
     }
 
     public let kind: Kind

@@ -61,6 +61,15 @@ struct Sharing: ClusterService {
     /// Adopts the table of the file.
     mutating func restore(_ saved: SharedTable, _ core: inout ClusterCore) { merge(saved.entries, &core) }
 
+    /// Changes entries here, and waits for no member. Those that share entries learn of the change by its digest.
+    mutating func record(_ values: [SharedKey: [UInt8]?], _ core: inout ClusterCore) {
+        let counter = max(min(table.greatestCounter, .max - 1) + 1, UInt64(clamping: core.now.milliseconds))
+        let entries = values.sorted { $0.key < $1.key }
+            .map { SharedEntry($0.key, value: $0.value, counter: counter, node: core.myself.id) }
+        merge(entries, &core)
+        core.schedule(.pongBroadcast)
+    }
+
     private mutating func merge(_ entries: [SharedEntry], _ core: inout ClusterCore) {
         guard table.merge(entries) else { return }
         core.standing.sharedDigest = table.digest

@@ -21,6 +21,16 @@ extension Admission {
             ) : nil
     }
 
+    /// Clients may use the slots by now, so a slower run of the tool must not write on.
+    func refusal(ofRecovering session: Session) -> CommandRefusal? {
+        let (run, hasEnded) = executor.core.conditions.read { ($0.recoveryRun, $0.recoveringSlots.isEmpty) }
+        if session.recoveryRun != 0, session.recoveryRun < run {
+            return CommandRefusal(.wrongContext, "ERR A later run of `apus cluster recover` has taken over")
+        }
+        return session.isRecovering && hasEnded
+            ? CommandRefusal(.wrongContext, "ERR The recovery has ended on this node") : nil
+    }
+
     /// SCAN and its kin work on the ordinary port, where they concern only this node.
     func usesRecoveringSlot(_ command: Command, _ arguments: Arguments, in database: Int) -> Bool {
         var isAny = command.traits.contains(.empties) || command.usesWholeKeyspace(arguments) && executor.isRouted

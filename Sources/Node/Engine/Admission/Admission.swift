@@ -122,10 +122,7 @@ struct Admission {
         if obstacles.contains(.unauthenticated), !command.flags.contains(.noAuth) {
             return CommandRefusal(.noPermission, "NOAUTH Authentication required.")
         }
-        // Clients may use the slots by now, so a slower run of the tool must not write on.
-        if obstacles.contains(.recovering), executor.core.conditions.current.recoveringSlots.isEmpty {
-            return CommandRefusal(.wrongContext, "ERR The recovery has ended on this node")
-        }
+        if obstacles.contains(.recovering), let refusal = refusal(ofRecovering: session) { return refusal }
         if obstacles.contains(.onlyListens), !command.flags.isDisjoint(with: [.write, .readonly, .mayReplicate]) {
             return CommandRefusal(.wrongContext, "ERR Replica can't interact with the keyspace")
         }

@@ -51,6 +51,8 @@ open class Session {
     public final var usesGatewayDatabases = false
     /// Whether the client has sent CLUSTER RECOVERY ENTER, so that it may use the slots that are being restored.
     public final var isRecovering = false { didSet { obstacles.insert(.recovering) } }
+    /// The number of CLUSTER RECOVERY FENCE; 0 for none. The session ends its work when a greater one has come.
+    public final var recoveryRun: Int64 = 0 { didSet { obstacles.insert(.recovering) } }
     /// Whether the session applies the batches of a standby.
     public internal(set) final var isApplier = false
     public final var replyMode = ReplyMode.on

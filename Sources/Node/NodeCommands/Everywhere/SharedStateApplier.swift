@@ -53,9 +53,12 @@ final class SharedStateApplier: @unchecked Sendable {
         settings = fresh.filter { $0.key.kind == .setting }
         (libraries, libraryState) = (entries.reversed().filter { $0.key.kind == .library }, nil)
 
+        node.sharedState.dataLosses.withLock { $0 = table.dataLosses }
         applyUsers(fresh.usersAndRoles, node)
         applyDefinitions(of: table, reporting: fresh.filter { $0.key.kind == .definition }, executor)
-        let unknown = fresh.filter { ![.setting, .user, .role, .library, .definition].contains($0.key.kind) }
+        let unknown = fresh.filter {
+            ![.setting, .user, .role, .library, .definition, .recovery].contains($0.key.kind)
+        }
         report(unknown.map { ($0, "This version does not know the kind of the entry.") }, node)
         advance(executor)
     }

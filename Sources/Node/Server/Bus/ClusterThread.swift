@@ -53,6 +53,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     private var toldNames: (map: SlotMap, cluster: ClusterID?, node: NodeID)?
     private var usageMeter = UsageMeter()
     private var filterKeeper: ChannelFilterKeeper
+    private var recoveryKeeper: RecoveryKeeper
     lazy var keeper = SharedStateKeeper(configuration, disk)
     /// Whether the last published message of another node was dropped.
     private var dropsMessages = false
@@ -75,6 +76,9 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         filterKeeper = ChannelFilterKeeper(node.core)
         disk = try ClusterDisk(node.lifecycle)
         nodesKeeper = NodesFileKeeper(file, saved: saved, disk, node.lifecycle)
+        var state = state
+        let now = Instant(milliseconds: Clock.bootMilliseconds() + clockOffset)
+        recoveryKeeper = RecoveryKeeper(&state, on: node, configuration, at: now)
         self.state = state
         self.clockOffset = clockOffset
         self.configuration = configuration
@@ -176,6 +180,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         // This comes second, so that a report of a failed save also says that the node cannot save.
         state.handle(.canSave(nodesKeeper.canSave), at: now)
         tendDeparture()
+        tendRecovery()
         if configuration.autopilot.isOn { state.noteUsage(usageMeter.usage(of: node, at: monotonic)) }
         state.handle(.tick, at: now)
         port.isReady.store(state.obstacleToReadiness == nil, ordering: .relaxed)
@@ -196,6 +201,17 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         guard tickCount % 10 == 0 else { return }
         if keeper.saveFailure != nil, disk.hasFinished(.sharedState) { keeper.save(state.sharedTable, node.log) }
         if nodesKeeper.failure != nil || configuration.autopilot.isOn && tickCount % 40 == 0 { nodesKeeper.probe() }
+    }
+
+    private func tendRecovery() {
+        let hasSwitched = roleChangeCount == 0
+        recoveryKeeper.tick(
+            &state,
+            on: node,
+            configuration,
+            hasCopiedPrimary: hasSwitched && node.replication.status.isUpToDate,
+            at: now
+        )
     }
 
     /// The clients of the gateway leave a drained node when it has no other task left.

@@ -12,7 +12,7 @@ extension Configuration {
             try require("cluster-bus-port-protected-mode", because: "anyone who reaches the bus could act as a member")
         }
         if autopilot.isOn {
-            let lacksReplicas = autopilot.replicaCount < replicaWriteQuorum
+            let lacksReplicas = autopilot.replicaCount < configuredWriteQuorum
             try require(
                 "cluster-autopilot",
                 because: "it obeys messages of other nodes",

@@ -9,6 +9,8 @@ package import Synchronization
 package final class SharedStateStore: Sendable {
     /// The newest table.
     package let table = Mutex(SharedTable())
+    /// Those of the table, for the findings.
+    package let dataLosses = Mutex<[DataLoss]>([])
     /// The client whose change of users is under way. It gets its reply even if it has deleted its own user.
     package let caller = Mutex<Int64?>(nil)
     /// Applies `table` on the first worker. It is set before the threads start.

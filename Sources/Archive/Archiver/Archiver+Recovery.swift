@@ -1,0 +1,41 @@
+// The steps of `apus cluster recover` that concern the archive of a node.
+
+internal import ApusArchiveRules
+internal import ApusCluster
+internal import ApusEngine
+internal import ApusStorage
+internal import ApusSystem
+internal import Synchronization
+
+extension Archiver {
+    /// Times are logical.
+    package struct Uploads: Sendable {
+        /// Now; nil while the log still leaves out slots that a recovery has closed.
+        package let time: Int64?
+        /// The store has a base of this primary, and its log before this time.
+        package let restorableTime: Int64?
+        package let byteCount: Int
+    }
+
+    /// Does what an operator does by creating the file `adopt`.
+    ///
+    /// - Parameter time: the archive gets no earlier time of this cluster. Nil lets it get all.
+    package func giveConsent(from time: Int64?) throws {
+        if let spool = parts.withLock({ $0.spool }) {
+            try spool.write(time.map { [[SpoolSite.consentField, "\($0)"]] } ?? [], to: SpoolSite.consentFile)
+        }
+        endRest()
+    }
+
+    /// Ends the wait for `archive-interval`. Returns nil while the archive is off.
+    package func hurryUploads() -> Uploads? {
+        guard let status else { return nil }
+        sealSoon()
+        let isOpen = parts.withLock { $0.claims.recoveringSlots.isEmpty }
+        return Uploads(
+            time: isOpen ? clock.time() : nil,
+            restorableTime: status.restorableTime,
+            byteCount: status.uploadedByteCount
+        )
+    }
+}

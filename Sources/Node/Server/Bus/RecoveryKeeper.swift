@@ -1,0 +1,88 @@
+// Gives `RecoveryWatch` the facts of its node, and puts a lowered write quorum into force.
+
+internal import ApusArchiver
+internal import ApusCluster
+internal import ApusConfiguration
+internal import ApusCoordination
+internal import ApusEngine
+internal import ApusKeyspace
+internal import ApusProtocol
+internal import ApusStorage
+internal import ApusSystem
+internal import Synchronization
+
+/// Thread: the cluster's.
+struct RecoveryKeeper {
+    private var watch: RecoveryWatch
+    /// The last one that the workers were told.
+    private var loweredQuorum: Int?
+
+    /// Must run before the node loads its files.
+    init(_ state: inout ClusterState, on node: Node, _ configuration: Configuration, at now: Instant) {
+        watch = RecoveryWatch(of: state.myself.id, logicalTime: node.archiver.clock.time())
+        // A node without persistence and without an archive is meant to restart empty.
+        guard configuration.keepsEachChange || !configuration.savePoints.isEmpty,
+            !state.nodes[state.myself.replicaOf ?? .myself].slots.isEmpty,
+            node.storage.timeOfFiles(configuration) == nil
+        else { return }
+        state.record(watch.blankStart, at: now)
+    }
+
+    /// - Parameter hasCopiedPrimary: whether this replica has all data of its present primary.
+    mutating func tick(
+        _ state: inout ClusterState,
+        on node: Node,
+        _ configuration: Configuration,
+        hasCopiedPrimary: @autoclosure () -> Bool,
+        at now: Instant
+    ) {
+        if !watch.isFor(state.myself.id) {
+            watch = RecoveryWatch(of: state.myself.id, logicalTime: node.archiver.clock.time())
+        }
+        guard loweredQuorum != nil || watch.hasWork(in: state.sharedTable) else { return }
+        // The quorum rises only after the record has changed, so that no restart lowers it again.
+        publish(state.sharedTable.loweredQuorum(of: state.myself.id), on: node)
+        let (conditions, slots) = (node.core.conditions.current, state.myself.slots)
+        var facts = RecoveryWatch.Facts(
+            !state.myself.isPrimary
+                ? .replica(hasCopiedPrimary: hasCopiedPrimary())
+                : slots.isEmpty ? .spare : state.core.health == .ok ? .serving(slots) : .waiting
+        )
+        (facts.recoveringSlots, facts.hasLateCopies) = (conditions.recoveringSlots, state.hasLateCopies)
+        facts.expectsFiles = configuration.keepsEachChange || state.hadChangesBeforeRestart
+        facts.configuredQuorum = configuration.configuredWriteQuorum
+        facts.followerCount = node.replication.quorumCandidates.count
+        (facts.logicalTime, facts.unixMilliseconds) = (node.archiver.clock.time(), Clock.unixMilliseconds())
+        let changes = watch.changes(to: state.sharedTable, facts)
+        guard !changes.isEmpty else { return }
+        state.record(changes, at: now)
+        for (key, value) in changes where value.flatMap({ DataLoss(name: key.name, value: $0) }) != nil {
+            node.log.warning(
+                "This shard has restarted without its data, and serves its slots empty. `apus cluster recover` brings "
+                    + "the keys back from the archive or a backup"
+            )
+        }
+    }
+
+    private mutating func publish(_ quorum: Int?, on node: Node) {
+        guard exchange(&loweredQuorum, with: quorum) != quorum else { return }
+        node.log.warning(
+            quorum.map { "The write quorum is lowered to \($0) until this primary has its replicas again" }
+                ?? "The write quorum is that of replica-write-quorum again"
+        )
+        node.core.post(
+            .perform { executor in
+                executor.withPartitions(node.core.partitions.all) {
+                    node.configuration.withLock { $0.loweredWriteQuorum = quorum }
+                    node.apply(node.configuration.current, executor)
+                }
+                node.onAllWorkers { $0.configurationDidChange($0.node.configuration.current) }
+            },
+            to: 0
+        )
+    }
+}
+
+extension Configuration {
+    fileprivate var keepsEachChange: Bool { isAppendOnly || !archive.url.isEmpty }
+}
