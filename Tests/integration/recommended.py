@@ -1,5 +1,6 @@
 """A cluster from the files of `apus init`, with short timeouts."""
 
+import shutil
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -7,9 +8,17 @@ from typing import Any
 
 import tool
 from archives import Archive, apus
-from gateways import fields
+from gateways import TAGS, fields
 from nodes import free_port
-from wire import Wire, wait_for
+from wire import Wire, wait_for, wait_for_value
+
+
+def kill(*nodes: Any) -> None:
+    """Ends the nodes at one moment."""
+    for node in nodes:
+        node.pause()
+    for node in nodes:
+        node.kill()
 
 
 class Recommended:
@@ -17,11 +26,21 @@ class Recommended:
         self._start, self._options = start, options
         self.archive, self.folder = Archive(folder), folder / "shop"
         self._ports = [free_port() for _ in range(3 * (replicas + 1))]
-        seeds = [f"127.0.0.1:{port}" for port in self._ports]
-        apus("init", self.folder, "--replicas", replicas, "--archive-url", self.archive.url, "--seeds", *seeds)
+        self.write_files()
         self.login = ["--user", "admin", "--password-file", self.folder / "admin-password"]
         self.nodes: list[Any] = []
         self.start_all()
+
+    def write_files(self) -> None:
+        """Runs `apus init`, which makes new secrets each time."""
+        shutil.rmtree(self.folder, ignore_errors=True)
+        seeds, replicas = [f"127.0.0.1:{port}" for port in self._ports], len(self._ports) // 3 - 1
+        apus("init", self.folder, "--replicas", replicas, "--archive-url", self.archive.url, "--seeds", *seeds)
+
+    def store(self, value: object) -> None:
+        """Gives each shard one key, and waits until the archive has them."""
+        wait_for_value("OK", lambda: self.gateway("MSET", *(word for tag in TAGS for word in (tag, value))), 30)
+        self.archive.catch_up()
 
     @property
     def living(self) -> list[Any]:

@@ -9,27 +9,15 @@ import tool
 from archives import Archive, moment
 from gateways import TAGS, Cluster, is_error, multi, start_member
 from open_transactions import KEYS, OpenTransaction
-from recommended import Recommended
+from recommended import Recommended, kill
 from wire import wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 
 
-def kill(*nodes):
-    for node in nodes:
-        node.pause()
-    for node in nodes:
-        node.kill()
-
-
-def store(cluster, value):
-    wait_for_value("OK", lambda: cluster.gateway("MSET", *(word for tag in TAGS for word in (tag, value))), 30)
-    cluster.archive.catch_up()
-
-
 def test_a_lost_shard_and_then_a_write_quorum_return(start, tmp_path):
     cluster = Recommended(start, tmp_path)
-    store(cluster, "old")
+    cluster.store("old")
     kill(*cluster.shard("{b}"))
     assert cluster.gateway("SET", "{c}", "new") == "OK" and cluster.gateway("DEL", "{a}") == 1
 
@@ -46,7 +34,7 @@ def test_a_lost_shard_and_then_a_write_quorum_return(start, tmp_path):
 
 def test_a_primary_that_restarts_empty_without_a_majority_does_not_empty_its_replicas(start, tmp_path):
     cluster = Recommended(start, tmp_path, 2, "--appendonly", "no", "--save", "", "--cluster-voters", "primaries")
-    store(cluster, "old")
+    cluster.store("old")
     restarting = cluster.shard("{a}")[0]
     kill(cluster.shard("{b}")[0], cluster.shard("{c}")[0], restarting)
     for file in restarting.folder.glob("*.rdb"):
@@ -61,12 +49,12 @@ def test_a_primary_that_restarts_empty_without_a_majority_does_not_empty_its_rep
 
 def test_a_majority_that_returns_does_no_harm(start, tmp_path):
     cluster = Recommended(start, tmp_path, 1)
-    store(cluster, "old")
+    cluster.store("old")
     survivor, lost = cluster.shard("{a}")[0], [*cluster.shard("{b}"), *cluster.shard("{c}")]
     kill(*lost)
     cluster.run("recover", "--yes")
     assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
-    store(cluster, "new")
+    cluster.store("new")
 
     for node in lost:
         node.start()
@@ -83,7 +71,7 @@ def test_a_majority_that_returns_does_no_harm(start, tmp_path):
 def test_new_nodes_replace_a_whole_cluster_and_continue_its_archive(start, tmp_path):
     cluster = Recommended(start, tmp_path, 0)
     assert cluster.gateway("ACL", "SETUSER", "shop") == "OK"
-    store(cluster, "old")
+    cluster.store("old")
     # The archive learns of a user at the next tick, which can come after the moment for which `store` has waited.
     wait_for(lambda: any(b"user shop" in file.read_bytes() for file in cluster.archive.extract().glob("*.acl")))
     kill(*cluster.nodes)
@@ -101,13 +89,13 @@ def test_new_nodes_replace_a_whole_cluster_and_continue_its_archive(start, tmp_p
 
     assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3 and cluster.gateway("DBSIZE") == 3
     assert b"shop" in cluster.gateway("ACL", "USERS")
-    store(cluster, "new")
+    cluster.store("new")
     assert cluster.archive.restore(start("apus")).call("MGET", *TAGS) == [b"new"] * 3
 
 
 def test_new_nodes_that_have_adopted_the_archive_too_early_recover_an_earlier_time(start, tmp_path):
     cluster = Recommended(start, tmp_path, 0)
-    store(cluster, "old")
+    cluster.store("old")
     before = f"{moment():.3f}"
     cluster.archive.catch_up()
     kill(*cluster.nodes)
@@ -122,7 +110,7 @@ def test_new_nodes_that_have_adopted_the_archive_too_early_recover_an_earlier_ti
 
     assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
     assert "no keys are restored" in cluster.run("recover", "--yes", "--to", before).stdout
-    store(cluster, "new")
+    cluster.store("new")
     assert "a shard was lost" in cluster.archive.run("verify", code=1).stderr
     assert "they give 3 keys" in cluster.archive.run("verify", "--to", before).stdout
 
@@ -137,7 +125,7 @@ def test_it_refuses_while_the_cluster_can_heal_itself(start, tmp_path):
 
 def test_a_run_that_is_killed_again_and_again_loses_no_write(start, tmp_path):
     cluster = Recommended(start, tmp_path, 0)
-    store(cluster, 100)
+    cluster.store(100)
     count = 100
     kill(*cluster.shard("{b}"))
     cluster.run("recover", "--dry-run")
@@ -199,7 +187,7 @@ def test_the_plan_names_the_transactions_that_lose_a_part(plain, archive):
 
 def test_each_lost_shard_returns_to_its_own_time(start, tmp_path):
     cluster = Recommended(start, tmp_path, 0)
-    store(cluster, "old")
+    cluster.store("old")
     [first], [second] = cluster.shard("{b}"), cluster.shard("{c}")
     kill(first)
     time.sleep(2)

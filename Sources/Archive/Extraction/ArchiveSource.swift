@@ -4,6 +4,7 @@ package import ApusAdmin
 package import ApusArchive
 package import ApusCluster
 package import ApusConfiguration
+internal import ApusCoordination
 internal import ApusProtocol
 internal import ApusSystem
 package import ApusTransactions
@@ -13,7 +14,7 @@ package struct ArchiveSource: RecoverySource {
     private let settings: ArchiveSettings
     private let wanted: ArchiveTime
     private let space: ScratchSpace
-    private let reporter: any Reporter
+    let reporter: any Reporter
 
     package init(_ settings: ArchiveSettings, at wanted: ArchiveTime, _ space: ScratchSpace, _ reporter: any Reporter) {
         (self.settings, self.wanted, self.space, self.reporter) = (settings, wanted, space, reporter)
@@ -41,13 +42,23 @@ package struct ArchiveSource: RecoverySource {
     private func state(of slots: SlotSet, until limit: Int64) throws -> (SourceState, parts: [SlotSet]) {
         let (reader, limit) = (try open(slots), limit > 0 ? limit : .max)
         var name = wanted
-        if case .latest = wanted, let window = reader.catalog.windows.last(where: { $0.lowerBound <= limit }) {
+        if case .latest = wanted, !reader.catalog.windows.isEmpty {
+            // A later time may be one at which the slots have stood empty.
+            guard let window = reader.catalog.windows.last(where: { $0.lowerBound <= limit }) else {
+                throw reader.failure(
+                    "The archive has no time of \(slots.summary) from before their loss. Name a backup with --from FOLDER, or pass --without-data."
+                )
+            }
             name = .logical(min(limit, window.upperBound - 1))
         }
         let time = try reader.logicalTime(of: name)
         let parts = reader.catalog.cut(at: time)?.parts.filter { !$0.slots.isEmpty } ?? []
         var state = SourceState(of: slots, at: reader.catalog.wallTime(at: time))
-        (state.logicalTime, state.offset) = (time, parts.compactMap(\.route.legs.last?.offsets.upperBound).max() ?? 0)
+        state.logicalTime = time
+        if parts.count == 1, let leg = parts[0].route.legs.last {
+            state.position = CopyPosition(timeline: leg.timeline.id, offset: leg.offsets.upperBound)
+        }
+        if case .latest = wanted, limit == .max { state.shortfall = reader.shortfall(of: slots, after: time) }
         return (state, parts.map(\.slots))
     }
 
@@ -94,7 +105,7 @@ package struct ArchiveSource: RecoverySource {
         }
     }
 
-    private func open(_ slots: SlotSet?) throws -> ArchiveReader {
+    func open(_ slots: SlotSet?) throws -> ArchiveReader {
         try ArchiveReader(settings, slots: slots, listsAll: false, reporter)
     }
 }

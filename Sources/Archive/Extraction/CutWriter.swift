@@ -207,6 +207,7 @@ struct CutWriter {
                     reporter.note(
                         "Warning: since \(WallTime(catalog.wallTime(at: time))), a primary had changes that it hid from its replicas, as redis.set_repl does. The backup lacks them, too."
                     )
+                case .placement: break
                 case .partialCopy(let isPartial): node.hasPartialCopy = isPartial
                 case .record(let record): follow(record)
                 case .change(let change): try node.run(change.words)

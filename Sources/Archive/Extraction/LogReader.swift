@@ -18,6 +18,8 @@ struct LogReader {
         case unloggedChange
         /// Whether the shard is a standby in the middle of a copy from here on.
         case partialCopy(Bool)
+        /// The rule that holds from here on. Each mark repeats it.
+        case placement(PlacementRule)
         /// It is valid during the visit.
         case change(LogChange)
         /// SELECT, MULTI, EXEC, or the PING with a rule of placement. A replay runs it, too. It is valid during the visit.
@@ -101,7 +103,10 @@ struct LogReader {
                     mayDiffer = true
                 case .record(.settings, _): mayDiffer = true
                 case .record(.unloggedChange, _): try visit(.unloggedChange)
-                case .record(.placement, let words): try visit(.control(.ping, words))
+                case .record(.context(let context), _): try visit(.placement(context.placement))
+                case .record(.placement(let rule), let words):
+                    try visit(.placement(rule))
+                    try visit(.control(.ping, words))
                 case .record(.standby(let record), _) where record.role != .joining:
                     try visit(.partialCopy(record.role == .copying))
                 case .record(.transaction(let record), _):

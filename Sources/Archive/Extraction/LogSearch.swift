@@ -98,7 +98,7 @@ struct LogSearch {
             case .record(.release(let id)):
                 let since = intents.removeValue(forKey: id)?.since ?? 0
                 for index in hits.indices.suffix(groupCount ?? 0) { hits[index].transaction = (id, since) }
-            case .record, .partialCopy: break
+            case .record, .partialCopy, .placement: break
             case .change(let change): match(change.words)
             case .control(let verb, let words):
                 if verb == .multi { groupCount = 0 }

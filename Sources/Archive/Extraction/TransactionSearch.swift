@@ -4,7 +4,9 @@ internal import ApusAdmin
 internal import ApusArchive
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusLogFormat
+internal import ApusNodeCommands
 internal import ApusProtocol
 internal import ApusSystem
 internal import ApusTransactions
@@ -20,6 +22,8 @@ struct TransactionSearch {
     private var decided: Set<TransactionID> = []
     /// The number of lost participants whose intents are within the state.
     private var intentCounts: [TransactionID: Int] = [:]
+    /// A key of a participant, for the transactions whose home has changed none.
+    private var intentKeys: [TransactionID: [UInt8]] = [:]
 
     init(in reader: ArchiveReader, for state: SourceState, open: [Record]) {
         (self.reader, self.state, found) = (reader, state, LostTransactions(of: state.slots, open: open))
@@ -47,6 +51,7 @@ struct TransactionSearch {
             decided.insert(id)
         }
         for id in decided { found.noteWhole(id) }
+        found.addKeys(intentKeys)
         return found
     }
 
@@ -54,14 +59,17 @@ struct TransactionSearch {
         guard let offset = try log.offsetOfFirstMark() else { return }
         var (time, open) = (Int64(0), [TransactionID: Intent]())
         // A commit has its changes and its release in one MULTI. An abort has no changes.
-        var (isInUnit, hasChanges) = (false, false)
-        try log.read(from: offset, until: .max) { entry in
+        var (isInUnit, hasChanges, key) = (false, false, [UInt8]?.none)
+        try log.read(from: offset, until: state.lossTime ?? .max) { entry in
             switch entry {
             case .time(let marked): time = marked
             case .control(let verb, _) where verb == .multi || verb == .exec:
-                (isInUnit, hasChanges) = (verb == .multi, false)
-            case .change: hasChanges = isInUnit
+                (isInUnit, hasChanges, key) = (verb == .multi, false, nil)
+            case .change(let change):
+                hasChanges = isInUnit
+                if isInUnit, key == nil { key = Self.firstKey(of: change.words) }
             case .record(.intent(let intent)):
+                if let first = intent.keys.first { intentKeys[intent.id] = first.bytes }
                 let isNew = open.updateValue(intent, forKey: intent.id) == nil
                 if isNew, time <= end, state.slots.contains(intent.participant.slot) {
                     intentCounts[intent.id, default: 0] += 1
@@ -73,9 +81,17 @@ struct TransactionSearch {
                 }
             case .record(.decision(let decision)):
                 if time <= end { decided.insert(decision.id) }
-                if !state.slots.contains(decision.homeSlot) { found.note(decision) }
+                if !state.slots.contains(decision.homeSlot) { found.note(decision, key: key) }
             default: break
             }
         }
+    }
+
+    private static func firstKey(of words: Arguments) -> [UInt8]? {
+        guard let command = CommandFamilies.standardTable.command(recordedAs: words), command.arity.allows(words.count)
+        else { return nil }
+        var key: [UInt8]?
+        command.forEachKey(in: words) { key = key ?? words[$0].array }
+        return key
     }
 }

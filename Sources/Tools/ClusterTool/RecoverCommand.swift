@@ -54,6 +54,8 @@ struct Recover: ClusterCommand {
     @Flag(help: "Go on with empty slots in place of the lost ones.") var withoutData = false
     @Flag(help: "Give up the keys that a cluster of new nodes has got so far.") var flush = false
     @Flag(help: "Let a cache evict keys to make room for the lost ones.") var allowEvictions = false
+    @Flag(help: "Let a cluster of new nodes keep the users, settings and placement of its files.")
+    var keepConfiguration = false
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Archive options (default: the settings of the nodes)") var store: StoreOptions
     @OptionGroup(title: "Extraction options") var scratch: ScratchOptions
@@ -76,13 +78,14 @@ struct Recover: ClusterCommand {
         var space = ScratchSpace()
         try scratch.apply(to: &space, beside: nil)
         let cluster = try options.cluster(at: address)
-        var recovery = RecoveryOptions {
+        let (from, store) = (from, store)
+        var recovery = RecoveryOptions { [space] in
             if let from, ArchiveLocation(from) == nil { return try BackupSource(in: from) }
             guard case let url = try from ?? cluster.setting("archive-url"), !url.isEmpty else { return nil }
             return ArchiveSource(try store.settings(for: url, of: cluster), at: time, space, terminal)
         }
         (recovery.namesSource, recovery.namesTime) = (from != nil, to != "latest")
-        recovery.discardsLostSlots = withoutData
+        (recovery.discardsLostSlots, recovery.keepsConfiguration) = (withoutData, keepConfiguration)
         (recovery.flushes, recovery.allowsEvictions) = (flush, allowEvictions)
         try consent.carryOut(cluster.recovering(recovery, terminal), terminal)
     }

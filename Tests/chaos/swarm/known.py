@@ -35,26 +35,6 @@ def _known(summary: str, faults: str, features: str = "", **symptoms: str) -> Kn
 
 
 KNOWN_FAULTS = (
-    # Recovery
-    _known(
-        "The loss is not noticed if all nodes of a shard restart without their data files.",
-        "lose-data",
-        recovery="a shard has restarted without its data, and the recovery has not brought them back",
-    ),
-    _known(
-        "A recovered cluster accepts revoked passwords.",
-        "lose-cluster",
-        definitions=r"a\d+ has other rules for the users metrics",
-    ),
-    *(
-        _known(
-            "A dictionary stops the recovery of a whole cluster.",
-            fault,
-            features="search",
-            recovery=r"apus cluster recover has failed .* has not answered for 30 seconds\. No key was changed\.",
-        )
-        for fault in ("lose-cluster", "lose-standby")
-    ),
     # Regions
     _known(
         "If one shard dies before its region, a promotion drops the uploaded writes of the others.",

@@ -31,6 +31,8 @@ package struct Access: Sendable {
     package var acceptsSingleServer = false
     /// Whether connections may use the slots that `apus cluster recover` has closed.
     var entersRecovery = false
+    /// The number with which connections fence the earlier runs of that command; 0 for none.
+    var recoveryRun: Int64 = 0
     /// Nil unless this access comes from a command line.
     package var invocation: Invocation?
 
@@ -70,6 +72,7 @@ package final class Connection: @unchecked Sendable {
         }
         try transport.expect(access.serverName ?? address.host, isChecked: access.checksName)
         try logIn(access, mayProbe: routed == nil)
+        if access.recoveryRun > 0 { _ = try attempt("CLUSTER", "RECOVERY", "FENCE", Int(access.recoveryRun)) }
         if access.entersRecovery { _ = try attempt("CLUSTER", "RECOVERY", "ENTER") }
         timeoutMilliseconds = access.timeoutMilliseconds
     }

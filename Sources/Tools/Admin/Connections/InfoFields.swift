@@ -3,7 +3,7 @@
 package import ApusLink
 
 package struct InfoFields: Sendable {
-    package private(set) var values: [String: String] = [:]
+    package internal(set) var values: [String: String] = [:]
 
     package init(_ reply: Reply = .null) {
         for line in reply.text.split(whereSeparator: \.isNewline) {

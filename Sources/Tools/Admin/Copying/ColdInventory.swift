@@ -40,15 +40,16 @@ struct ColdInventory: Sendable {
         packedBytes += other.packedBytes
     }
 
-    /// Compares the keys of a primary's slots with its room: that of its memory if it is too small, or else all of it.
+    /// Compares the keys of some slots with the room of a primary: that of its memory if it is too small, or else all of it.
     ///
     /// - Parameters:
     ///   - extraBytes: further memory, for indexes and buffers.
     ///   - freedShare: the part of the present data that gives way, from 0 to 1.
-    func compare(with owner: Survey.Node, packs: Bool, extraBytes: Int, freedShare: Double) -> (needed: Int, room: Int)
-    {
+    func compare(_ wanted: SlotSet, with owner: Survey.Node, packs: Bool, extraBytes: Int, freedShare: Double) -> (
+        needed: Int, room: Int
+    ) {
         func figure(_ name: String) -> Double { Double(max(0, owner.info.number(name))) }
-        let sum = owner.line.slots.reduce(into: ColdFootprint()) { $0.add(slots[$1]) }
+        let sum = wanted.reduce(into: ColdFootprint()) { $0.add(slots[$1]) }
         let ratio = packs && plainBytes > 0 ? min(1, Double(packedBytes) / Double(plainBytes)) : 1
         let (dataset, resident) = (figure("used_memory_dataset"), Double(sum.residentBytes + extraBytes))
         let memory = figure("maxmemory") - figure("used_memory") + figure("mem_not_counted_for_evict") + dataset

@@ -43,6 +43,7 @@ extension CopyTarget {
                     "value-compression"
                 ]
                 (needed, room) = inventory.cold.compare(
+                    owner.line.slots,
                     with: owner,
                     packs: setting.map { $0.text == "yes" }
                         ?? (owner.info.number("packed_values") > 0 || owner.info.number("tier_limit_bytes") == 0),

@@ -43,7 +43,7 @@ extension CopyTarget {
                 }
                 throw AdminError("\(owner.address) would refuse \(index.title): \(refusal)")
             }
-            if !definitions.dictionaries.isEmpty { try connection.call("FT.DICTDEL", name, name) }
+            if !definitions.dictionaries.isEmpty { try connection.call(forOneShard(["FT.DICTDEL", name, name])) }
         }
     }
 
@@ -63,7 +63,9 @@ extension CopyTarget {
             if found != [.absent] { try writer.callAllPrimaries(["FT._DROPINDEXIFX", index.name]) }
             wanting.append(index)
         }
-        for command in wanting.flatMap(\.commands) + definitions.dictionaries { try writer.callAllPrimaries(command) }
+        for command in wanting.flatMap(\.commands) + definitions.dictionaries.map(forOneShard) {
+            try writer.callAllPrimaries(command)
+        }
         var isCompared = true
         for index in definitions.indexes {
             let found = try likenesses(of: index, in: survey)
@@ -85,6 +87,13 @@ extension CopyTarget {
                 ? "Compared the definition of \(names)."
                 : "The cluster has \(names), but does not show definitions for a comparison."
         )
+    }
+
+    /// A node passes a change of a dictionary on to the other shards, which refuse it while their slots are closed.
+    private func forOneShard(_ request: Request) -> Request {
+        var request = request
+        if cluster.access.entersRecovery { request.words[0].insert(UInt8(ascii: "_"), at: 0) }
+        return request
     }
 
     private func likenesses(of index: Definitions.Index, in survey: Survey) throws -> Set<Likeness> {

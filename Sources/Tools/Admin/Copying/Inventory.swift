@@ -55,9 +55,11 @@ struct Inventory: Sendable {
             }
     }
 
+    func byteCount(of slots: SlotSet) -> Int { slots.reduce(0) { $0 + slotBytes[$1] } }
+
     /// The memory that a primary needs for the keys of its slots. Redis and Valkey need more for each key.
     func byteCount(on owner: Survey.Node) -> Int {
-        let bytes = owner.line.slots.reduce(0) { $0 + slotBytes[$1] }
+        let bytes = byteCount(of: owner.line.slots)
         guard owner.info["apus_version"].isEmpty else { return bytes }
         return bytes + bytes / 5 + 40 * owner.line.slots.reduce(0) { $0 + slotKeyCounts[$1] }
     }
@@ -67,13 +69,30 @@ struct Inventory: Sendable {
     /// - Parameter cluster: the target, which must let its user write these keys. If the copy deletes keys, the
     ///   target must also decode the values.
     init(of sources: [some SnapshotSource], for cluster: CopyTarget, _ tally: ProgressCounter) throws {
-        let parts = concurrently(sources, width: 4) { source in
-            var taker = Taker(
+        try self.init(of: sources, tally) {
+            Taker(
                 rights: cluster.rights,
                 placement: cluster.survey.placement,
                 hasColdValues: cluster.survey.owners.contains(where: \.info.hasColdValues),
                 trial: cluster.deletesKeys ? try ValueTrial(on: cluster) : nil
             )
+        }
+    }
+
+    /// Measures the keys for a cluster that cannot be asked yet.
+    init(of sources: [some SnapshotSource], under placement: Placement, hasColdValues: Bool, _ tally: ProgressCounter)
+        throws
+    {
+        try self.init(of: sources, tally) { Taker(rights: nil, placement: placement, hasColdValues: hasColdValues) }
+    }
+
+    private init(
+        of sources: [some SnapshotSource],
+        _ tally: ProgressCounter,
+        _ newTaker: @escaping @Sendable () throws -> Taker
+    ) throws {
+        let parts = concurrently(sources, width: 4) { source in
+            var taker = try newTaker()
             try source.read(into: &taker, onPiece: tally.add)
             return taker.inventory
         }
@@ -101,7 +120,7 @@ struct Inventory: Sendable {
     private init() {}
 
     private struct Taker: SnapshotConsumer {
-        let rights: TargetRights
+        let rights: TargetRights?
         let placement: Placement
         let hasColdValues: Bool
         var trial: ValueTrial?
@@ -142,7 +161,7 @@ struct Inventory: Sendable {
             inventory.samples[slot] = key
             // All servers take any string.
             if type != RDBType.string.rawValue { try trial?.add(stored) }
-            guard rights.areKeysRestricted else { return }
+            guard rights?.areKeysRestricted == true else { return }
             unchecked.append(key)
             if unchecked.count >= 10_000 { try checkRights() }
         }
@@ -162,6 +181,6 @@ struct Inventory: Sendable {
             if let trial { inventory.untried = trial.untried }
         }
 
-        private mutating func checkRights() throws { try rights.require(keys: exchange(&unchecked, with: [])) }
+        private mutating func checkRights() throws { try rights?.require(keys: exchange(&unchecked, with: [])) }
     }
 }

@@ -142,9 +142,13 @@ private func timeText(_ unixMilliseconds: Int64) -> String {
     unsafe gmtime_r(&seconds, &parts)
     func padded(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
     let day = unsafe "\(parts.tm_year + 1900)-\(padded(parts.tm_mon + 1))-\(padded(parts.tm_mday))"
-    let minutes = max(0, Int(Clock.unixMilliseconds() / 1000) - seconds) / 60
-    let age =
-        minutes < 120
-        ? counted(minutes, "minute") : minutes < 2880 ? counted(minutes / 60, "hour") : counted(minutes / 1440, "day")
+    let age = ageText(of: Int64(seconds) * 1000)
     return unsafe "on \(day) at \(padded(parts.tm_hour)):\(padded(parts.tm_min)) UTC, \(age) ago"
+}
+
+/// Such as `3 days`.
+func ageText(of unixMilliseconds: Int64) -> String {
+    let minutes = Int(max(0, Clock.unixMilliseconds() - max(0, unixMilliseconds)) / 60_000)
+    return minutes < 120
+        ? counted(minutes, "minute") : minutes < 2880 ? counted(minutes / 60, "hour") : counted(minutes / 1440, "day")
 }

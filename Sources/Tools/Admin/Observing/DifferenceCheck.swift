@@ -68,7 +68,11 @@ struct DifferenceCheck {
                 else { return nil }
                 let isSecret = directive?.traits.contains(.sensitive) ?? true
                 let parts = groups.map { "\(isSecret ? "one value" : "\"\($0.value ?? "")\"") on \($0.nodes.names)" }
-                let value = isSecret ? nil : groups.compactMap(\.value).first
+                // The most common write quorum may be one that was lowered in a disaster.
+                let known = groups.compactMap(\.value)
+                let value =
+                    isSecret
+                    ? nil : name == "replica-write-quorum" ? known.max { Int($0) ?? 0 < Int($1) ?? 0 } : known.first
                 return Finding(
                     .differentSetting,
                     "The setting \(name) differs: \(parts.joined(separator: "; ")).",
@@ -87,7 +91,6 @@ struct DifferenceCheck {
             return
                 "Put the value into $VALUE, and run \(settingCall(name, ShellVariable("VALUE"))). Write it into the files, too."
         }
-        // A recovery lowers the write quorum of a shard that has too few nodes.
         return
             "Run \(settingCall(name, value))\(name == "replica-write-quorum" ? " when each shard has its replicas" : "")."
     }

@@ -40,6 +40,6 @@ extension Survey {
 extension [Survey.Node] {
     /// The addresses as a list in a sentence. A long one is shortened.
     var names: String {
-        prefix(5).map(\.address.description).joined(separator: ", ") + (count > 5 ? " and \(count - 5) more" : "")
+        prefix(5).map(\.title).joined(separator: ", ") + (count > 5 ? " and \(count - 5) more" : "")
     }
 }

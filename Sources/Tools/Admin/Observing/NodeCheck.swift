@@ -59,16 +59,19 @@ struct NodeCheck {
         let (text, start) = (
             "refuses writes (NOREPLICAS), because too few replicas follow it.", "Start or add replicas"
         )
-        guard lacksWriteQuorum else {
+        guard lacksWriteQuorum, let quorum = setting("replica-write-quorum").flatMap({ Int($0) }) else {
             guard let count = Int(node.info["min_slaves_good_slaves"]) else {
                 return (text, "\(start), or lower `replica-write-quorum`.")
             }
             return (text, "\(start), or run \(settingCall("min-replicas-to-write", count)).")
         }
+        // A recovery lowers the quorum only on this primary, and only until it has its replicas.
         let remedy =
-            survey.nodes.allSatisfy(\.isUp)
-            ? "To accept fewer copies of each write, run \(settingCall("replica-write-quorum", linkedReplicaCount))"
-            : "If its other nodes are gone for good, run \(toolCall("recover"))"
+            !survey.nodes.allSatisfy(\.isUp)
+            ? "If its other nodes are gone for good, run \(toolCall("recover"))"
+            : survey.replicas(of: node.id).count < quorum && node.info.values["data_shard"] != nil
+                ? "To accept fewer copies of each write until then, run \(toolCall("recover"))"
+                : "To accept fewer copies of each write, run \(settingCall("replica-write-quorum", linkedReplicaCount))"
         return ("\(text) Without its write quorum, it can also hold up reads (NOQUORUM).", "\(start). \(remedy).")
     }
 
@@ -76,8 +79,7 @@ struct NodeCheck {
     private var handOver: String {
         let signs: [FindingKind] = [.failedSave, .sickDisk, .stallingProcess]
         let successor = survey.replicas(of: node.id).first { replica in
-            let kinds = replica.clusterInfo.values[Self.field]?.split(separator: ",") ?? []
-            return replica.isLinked && !signs.contains { kinds.contains($0.rawValue[...]) }
+            replica.isLinked && !signs.contains(where: replica.reports)
         }
         guard let successor, !node.line.slots.isEmpty else { return "" }
         return "To give its role to a fit replica, run \(successor.address.clientCall("CLUSTER", "FAILOVER")). "
@@ -146,6 +148,17 @@ struct NodeCheck {
             (
                 "keeps lost slots closed, because a recovery has not finished.",
                 "If it no longer runs, run \(toolCall("recover")) again."
+            )
+        case .lostData:
+            (
+                "serves slots that have lost their keys, because their shard has restarted without its data files.",
+                "Run \(toolCall("recover")), with `--from FOLDER` if there is only a backup. It brings the lost keys "
+                    + "back, and keeps the newer ones. With `--without-data`, it only ends this finding."
+            )
+        case .loweredQuorum:
+            (
+                "has a lower write quorum since a recovery, so its failure can lose acknowledged writes.",
+                "Start new nodes, or add replicas. The quorum rises by itself when they have the data."
             )
         case .slowDisk: ("delays writes, because its disk is too slow.", "Give it a faster disk, or add a shard.")
         case .sickDisk:

@@ -24,6 +24,15 @@ package final class RemoteCluster: Sendable {
         relayTargets = Mutex(gateway.map { [entry: $0.entry] } ?? [:])
     }
 
+    /// The same cluster, with new connections.
+    func with(_ access: Access) -> RemoteCluster {
+        let relay = gateway.flatMap { address in relayTargets.withLock { $0[entry] }.map { (address, $0) } }
+        let other = RemoteCluster(entry: entry, access, gateway: relay)
+        other.lastMembers.withLock { $0 = lastMembers.withLock { $0 } }
+        other.relayTargets.withLock { $0 = relayTargets.withLock { $0 } }
+        return other
+    }
+
     package func connection(to address: NodeAddress) throws -> Connection {
         if let open = connections.withLock({ $0[address] }), open.isOpen { return open }
         let connection = try Connection(to: gateway ?? address, access)

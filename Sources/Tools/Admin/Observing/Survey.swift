@@ -26,6 +26,13 @@ package struct Survey: Sendable {
         package var offset: Int { info.number(isPrimary ? "master_repl_offset" : "slave_repl_offset") }
         package var isLinked: Bool { info["master_link_status"] == "up" }
 
+        /// A node loses its address when another one answers there.
+        var title: String { address.host.isEmpty || address.port == 0 ? "\(id)" : "\(address)" }
+
+        func reports(_ kind: FindingKind) -> Bool {
+            clusterInfo["cluster_findings"].split(separator: ",").contains(kind.rawValue[...])
+        }
+
         package func knows(_ other: NodeID) -> Bool { view.contains { $0.id == other } }
 
         var member: ClusterLayout.Member {

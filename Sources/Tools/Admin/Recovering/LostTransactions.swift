@@ -24,15 +24,22 @@ package struct LostTransactions: Sendable {
     }
 
     /// Notes a decision that stays valid: its home is left, or the source has the home's part.
-    package mutating func note(_ decision: CommitDecision) {
+    ///
+    /// - Parameter key: one that the home has changed.
+    package mutating func note(_ decision: CommitDecision, key: [UInt8]? = nil) {
         let hasLostPart =
             !slots.contains(decision.homeSlot) && decision.writeSets.contains { slots.contains($0.participant.slot) }
         if hasLostPart || orphans[decision.id] != nil { decisions[decision.id] = decision }
-        if hasLostPart, torn[decision.id] == nil { torn[decision.id] = [] }
+        if hasLostPart { torn[decision.id] = key ?? torn[decision.id] ?? [] }
     }
 
     /// Notes that a shard that is left has committed its part, and that the home of the transaction is lost.
     package mutating func noteCommit(of intent: Intent) { torn[intent.id] = intent.keys.first?.bytes ?? [] }
+
+    /// Gives a key to the torn transactions of which none is known.
+    package mutating func addKeys(_ keys: [TransactionID: [UInt8]]) {
+        for (id, key) in torn where key.isEmpty { torn[id] = keys[id] ?? [] }
+    }
 
     /// Notes that the source has the lost parts of a transaction.
     package mutating func noteWhole(_ id: TransactionID) { torn[id] = nil }

@@ -41,7 +41,12 @@ struct RecoveryPlan {
                 damage.survey.replicas(of: $1.id).count, $1.isPrimary ? 1 : 0
             )
         }
-        for index in shards.indices { fill(index, upTo: damage.writeQuorum) }
+        for index in shards.indices {
+            shards[index].newReplicas = shards[index].replicas.filter {
+                !$0.isPrimary && $0.line.primary != shards[index].former?.owner.id
+            }
+            fill(index, upTo: damage.writeQuorum)
+        }
         let vacant = damage.shards.filter { $0.leader == nil }.map(\.slots) + [damage.survey.uncoveredSlots]
         let importing = SlotSet(shards.flatMap(\.primary.line.importing.keys)).intersection(partialSlots)
         for slots in vacant.map({ $0.subtracting(importing) }) where !slots.isEmpty { place(slots) }
@@ -49,6 +54,18 @@ struct RecoveryPlan {
             .reduce(into: SlotSet()) { $0.formUnion($1.slots.intersection(lostSlots).subtracting(partialSlots)) }
         if !guests.isEmpty, addShard() { shards[shards.count - 1].movedSlots = guests }
         for index in shards.indices { borrow(for: index) }
+        checkInvariants()
+    }
+
+    private func checkInvariants() {
+        let members = shards.flatMap { [$0.primary] + $0.replicas }
+        assert(Set(members.map(\.id)).count == members.count, "each node has one role")
+        assert(members.allSatisfy(\.isUp), "only nodes that answer get a role")
+        assert(
+            shards.map(\.newSlots.count).reduce(0, +)
+                == shards.reduce(into: SlotSet()) { $0.formUnion($1.newSlots) }.count,
+            "no slot gets two owners"
+        )
     }
 
     /// The shards that cannot get their write quorum.
@@ -64,8 +81,11 @@ struct RecoveryPlan {
 
     /// Returns false if there are too few spare nodes.
     private mutating func addShard() -> Bool {
-        guard spares.first?.isPrimary == true, spares.count > damage.writeQuorum || shards.isEmpty else { return false }
-        shards.append(Shard(primary: spares.removeFirst()))
+        let place = spares.firstIndex { primary in
+            primary.isPrimary && (shards.isEmpty || spares.count { $0.canFollow(primary) } >= damage.writeQuorum)
+        }
+        guard let place else { return false }
+        shards.append(Shard(primary: spares.remove(at: place)))
         fill(shards.count - 1, upTo: damage.writeQuorum)
         return true
     }
@@ -98,6 +118,13 @@ struct RecoveryPlan {
         func closeness(_ node: Survey.Node) -> Int {
             node.line.primary == primary.id ? -1 : (node.ip == primary.ip ? 2 : 0) + (node.zone == primary.zone ? 1 : 0)
         }
-        return nodes.min { closeness($0) < closeness($1) }
+        return nodes.filter { $0.canFollow(primary) }.min { closeness($0) < closeness($1) }
+    }
+}
+
+extension Survey.Node {
+    /// Nodes that were given up together and have returned refuse each other for a while.
+    fileprivate func canFollow(_ primary: Survey.Node) -> Bool {
+        id != primary.id && knows(primary.id) && primary.knows(id)
     }
 }

@@ -8,14 +8,14 @@ internal import ApusProtocol
 
 extension RecoveryRun {
     var steps: [String] {
-        var steps: [String] = []
+        var steps = definitions?.steps ?? []
         for shard in plan.shards {
             let name = shard.primary.address
             if let former = shard.former, !former.hasPrimary {
                 steps.append(
                     shard.primary.isPrimary
                         ? "Let \(name) go on without its silent replicas."
-                        : "Make \(name) the primary in place of \(former.owner.address)."
+                        : "Make \(name) the primary in place of \(former.owner.title)."
                 )
             }
             steps += shard.newReplicas.map { "Make \($0.address) a replica of \(name), for its write quorum." }
@@ -38,7 +38,12 @@ extension RecoveryRun {
         if !states.isEmpty, plan.damage.survey.isRefusedByArchive {
             steps.append("Let the cluster continue its archive.")
         }
-        return steps + ["Wait until the cluster serves all slots."]
+        if states.isEmpty, !facts.losses.isEmpty {
+            steps.append("Give up the keys of \(lossSlots.summary) from before the restart of their shard.")
+        }
+        return steps + [
+            "Wait until the cluster serves all slots\(journal.time > 0 ? ", and its archive has them" : "")."
+        ]
     }
 
     var remarks: [String] {
@@ -48,9 +53,15 @@ extension RecoveryRun {
             { "The shard of \(shard.owner.title), \($0)" }
         }
         remarks += origins(ofLost: plan.damage.survey.uncoveredSlots).map { "Without an owner, \($0)" }
-        if !journal.partialSlots.isEmpty {
+        if states.contains(where: \.precedesLoss) {
             remarks.append(
-                "A living node has some keys of \(journal.partialSlots.summary). They stay, and only the missing ones are restored."
+                "A shard has served \(lossSlots.summary) without its former keys. A key that was written since then keeps "
+                    + "its new value, and one that was deleted since then comes back."
+            )
+        }
+        if case let halves = journal.partialSlots.subtracting(lossSlots), !halves.isEmpty {
+            remarks.append(
+                "A living node has some keys of \(halves.summary). They stay, and only the missing ones are restored."
             )
         }
         if journal.time == 0, !plan.lostSlots.isEmpty, plan.lostSlots.count < slotCount {
@@ -58,23 +69,34 @@ extension RecoveryRun {
                 "Without an archive, the earlier transactions across shards that lose a part cannot be named."
             )
         }
+        if !unarchivedNodes.isEmpty {
+            remarks.append(
+                "The list of transactions that lose a part may be incomplete, because the archive may lack the last log of \(unarchivedNodes.names)."
+            )
+        }
+        remarks += Set(states.compactMap(\.shortfall)).sorted().map { "Warning: \($0)" }
         if journal.time > 0, !plan.lostSlots.isEmpty {
             remarks.append("The nodes report a failing archive until their next audit after the recovery.")
         }
         if !plan.thinShards.isEmpty {
             remarks.append(
-                "Too few nodes are left for the write quorum, so another failure can lose acknowledged writes. Add nodes, and then run "
-                    + "`apus cluster call --node \(cluster.entry) CONFIG SET replica-write-quorum \(plan.damage.writeQuorum)`."
+                "Too few nodes are left for the write quorum, so another failure can lose acknowledged writes. "
+                    + (plan.thinShards.allSatisfy { facts.nodes.contains($0.primary.id) }
+                        ? "Add nodes. The quorum rises by itself when a shard has its replicas again."
+                        : "Add nodes, and then run \(settingCall("replica-write-quorum", plan.damage.writeQuorum)).")
             )
         }
-        return remarks + transactions.flatMap(\.remarks)
+        return remarks + transactions.flatMap(\.remarks) + (definitions?.remarks ?? [])
     }
+
+    private var lossSlots: SlotSet { facts.losses.reduce(into: SlotSet()) { $0.formUnion($1.slots) } }
 
     private func origins(ofLost slots: SlotSet) -> [String] {
         guard slots.overlaps(plan.lostSlots) else { return [] }
         guard let source else { return ["\(slots.intersection(plan.lostSlots).summary): all keys are lost."] }
         return states.filter { $0.slots.overlaps(slots) }.map {
-            "\($0.slots.intersection(slots).summary): the data come from \(source.title). Writes after \(WallTime($0.unixMilliseconds)) are lost."
+            "\($0.slots.intersection(slots).summary): the data come from \(source.title), and are \(ageText(of: $0.unixMilliseconds)) old. "
+                + "Writes after \(WallTime($0.unixMilliseconds))\($0.precedesLoss ? " and before the restart" : "") are lost."
         }
     }
 
@@ -87,9 +109,4 @@ extension RecoveryRun {
             ?? "that its files lacked at its start"
         return "the data come from \(copy.address). Writes \(end) may be lost."
     }
-}
-
-extension Survey.Node {
-    /// A node loses its address when another one answers there.
-    fileprivate var title: String { address.host.isEmpty || address.port == 0 ? "\(id)" : "\(address)" }
 }

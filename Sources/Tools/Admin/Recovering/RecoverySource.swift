@@ -11,7 +11,7 @@ package protocol RecoverySource: Sendable {
     /// Returns the newest state of some slots, or the one that the operator has chosen. Shards that were lost together
     /// share a state, and those that were lost later have later ones.
     ///
-    /// - Parameter time: the last `SourceState.logicalTime` with which an interrupted recovery has begun; 0 for none.
+    /// - Parameter time: no state has a later `logicalTime`; 0 for no limit.
     func states(of slots: SlotSet, until time: Int64) throws -> [SourceState]
     /// Looks up the transactions across shards in which the slots of a state had a part.
     ///
@@ -20,6 +20,14 @@ package protocol RecoverySource: Sendable {
     /// Calls `body` with a folder that has the state as a backup.
     func withBackup(of state: SourceState, _ transactions: LostTransactions, _ body: (_ folder: String) throws -> Void)
         throws
+    /// Empty if the source knows no timelines.
+    func ranks() throws -> CopyPosition.Ranks
+    /// Whether a state of one shard has changes that a copy at this position lacks.
+    func hasChanges(in state: SourceState, after position: CopyPosition) throws -> Bool
+    /// Returns nil if the source has none, or if the cluster that has written the state still exists.
+    ///
+    /// - Parameter isForeign: whether the source belongs to another cluster than the one that is recovered.
+    func definitions(of state: SourceState, isForeign: Bool) throws -> ClusterDefinitions?
     /// Whether a cluster adds to the source within this time.
     func grows(withinSeconds seconds: Int) throws -> Bool
 }
@@ -29,8 +37,14 @@ package struct SourceState: Sendable {
     package let unixMilliseconds: Int64
     /// 0 for a backup.
     package var logicalTime: Int64 = 0
-    /// The greatest replication offset in the logs of the slots; 0 for a backup.
-    package var offset: Int64 = 0
+    /// The end of the log if the slots are those of one shard in an archive.
+    package var position: CopyPosition?
+    /// Why the source has later log, but no later state.
+    package var shortfall: String?
+    /// The logical time of the `DataLoss` before which this is the last state.
+    package internal(set) var lossTime: Int64?
+
+    var precedesLoss: Bool { lossTime != nil }
 
     package init(of slots: SlotSet, at unixMilliseconds: Int64) {
         (self.slots, self.unixMilliseconds) = (slots, unixMilliseconds)
@@ -65,5 +79,8 @@ package struct BackupSource: RecoverySource {
         try body(folder)
     }
 
+    package func ranks() -> CopyPosition.Ranks { [:] }
+    package func hasChanges(in state: SourceState, after position: CopyPosition) -> Bool { false }
+    package func definitions(of state: SourceState, isForeign: Bool) -> ClusterDefinitions? { nil }
     package func grows(withinSeconds seconds: Int) -> Bool { false }
 }

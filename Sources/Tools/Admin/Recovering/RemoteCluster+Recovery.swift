@@ -8,9 +8,9 @@ internal import ApusProtocol
 internal import ApusSystem
 internal import ApusTransactions
 
-package struct RecoveryOptions {
+package struct RecoveryOptions: Sendable {
     /// Returns nil if the nodes have no archive, and the operator has named no source. It is called only if needed.
-    let openSource: () throws -> (any RecoverySource)?
+    let openSource: @Sendable () throws -> (any RecoverySource)?
     /// Whether the operator has named the source.
     package var namesSource = false
     /// Whether the operator has named a moment of the archive.
@@ -20,89 +20,134 @@ package struct RecoveryOptions {
     /// Whether a new cluster gives up the keys that it has got so far.
     package var flushes = false
     package var allowsEvictions = false
+    /// Whether new nodes keep the users, settings and placement of their files.
+    package var keepsConfiguration = false
 
-    package init(openSource: @escaping () throws -> (any RecoverySource)?) { self.openSource = openSource }
+    package init(openSource: @escaping @Sendable () throws -> (any RecoverySource)?) { self.openSource = openSource }
 }
 
 extension RemoteCluster {
     package func recovering(_ options: RecoveryOptions, _ reporter: any Reporter) throws -> Change {
-        let damage = try settledDamage(reporter)
+        var (damage, facts) = try settledDamage(reporter)
         let (survey, begun) = (damage.survey, try journal(in: damage.survey))
-        let isNew = try begun == nil && damage.dead.isEmpty && replacesLostCluster(survey, options)
-        guard begun != nil || isNew || damage.needsOperator else {
-            guard damage.dead.isEmpty else {
-                throw AdminError(
-                    "The cluster \(damage.isElecting ? "can heal itself by a failover" : "serves all slots") without \(damage.dead.names), so "
-                        + "nothing was changed. Start these nodes again, or take them out with `apus cluster remove`."
-                )
-            }
-            var change = Change(plan: []) { _ in }
-            if survey.keyCount == 0 {
-                change.remarks = [
-                    "The cluster has no keys. To restore them, name an earlier time with --to, or --from FOLDER."
-                ]
-            } else if options.namesTime || options.namesSource {
-                change.remarks = [
-                    "No slot is lost, so no keys are restored. `apus cluster restore` loads earlier ones."
-                ]
-            }
-            return change
+        let isNew =
+            try begun == nil && damage.dead.isEmpty && facts.losses.isEmpty && replacesLostCluster(survey, options)
+        guard begun != nil || isNew || damage.needsOperator || !facts.losses.isEmpty else {
+            return try nothingToRecover(damage, options)
         }
         guard begun?.slots.isEmpty != false || begun?.time != 0 || options.namesSource || options.discardsLostSlots
         else {
             throw AdminError("This recovery has begun with --from FOLDER or --without-data. Pass that option again.")
         }
-        var lost = isNew ? SlotSet(0..<slotCount) : try lostSlots(damage, after: begun)
-        // Shards with a copy need no source, so one that cannot be opened must not stop them.
-        let needsSource = !lost.isEmpty || damage.shards.contains { !$0.hasPrimary }
-        let source =
-            options.discardsLostSlots || !needsSource
-            ? nil : lost.isEmpty ? try? options.openSource() : try options.openSource()
-        if let source {
-            for shard in damage.shards where isBehind(shard, source) { lost.formUnion(shard.slots) }
-        }
-        guard lost.isEmpty || source != nil || options.discardsLostSlots else {
-            throw AdminError(
-                "No node has the data of \(lost.summary), and the cluster has no archive. Name a backup with --from FOLDER, "
-                    + "or pass --without-data to go on with empty slots. Nothing was changed."
-            )
+        var gone = isNew ? SlotSet(0..<slotCount) : try lostSlots(damage, after: begun, facts.losses)
+        let source = try open(options, isNeeded: !gone.isEmpty || !facts.losses.isEmpty, damage)
+        if let ranks = try? source?.ranks() {
+            damage = Damage(survey, writeQuorum: damage.writeQuorum, shardIDs: facts.shards, ranks: ranks)
         }
         var journal = RecoveryJournal()
-        journal.partialSlots = damage.halfMovedSlots(among: lost)
-        journal.partialSlots.formUnion(begun?.partialSlots.intersection(lost) ?? SlotSet())
-        lost.formUnion(journal.partialSlots)
-        let states =
-            try lost.isEmpty ? [] : source?.states(of: lost, until: begun?.slots == lost ? begun?.time ?? 0 : 0) ?? []
+        let newer = source.map { source in damage.shards.compactMap { newerState(of: $0, in: source) } } ?? []
+        let outdated = newer.reduce(into: SlotSet()) { $0.formUnion($1.slots) }.subtracting(gone)
+        gone.formUnion(outdated)
+        journal.partialSlots = damage.halfMovedSlots(among: gone)
+        journal.partialSlots.formUnion(begun?.partialSlots.intersection(gone) ?? SlotSet())
+        gone.formUnion(journal.partialSlots)
+        if case let missing = facts.losses.reduce(into: gone, { $0.formUnion($1.slots) }), !missing.isEmpty,
+            source == nil, !options.discardsLostSlots
+        {
+            throw AdminError(
+                "No node has the data of \(missing.summary), and the cluster has no archive. Name a backup with --from FOLDER, "
+                    + "or pass --without-data to go on without these keys. Nothing was changed."
+            )
+        }
+        // An interrupted run has promised its time, unless more is lost by now.
+        let limit = gone.subtracting(begun?.slots ?? SlotSet()).isEmpty ? begun?.time ?? 0 : 0
+        var states = try gone == outdated ? [] : source?.states(of: gone.subtracting(outdated), until: limit) ?? []
+        states += newer.filter { $0.slots.overlaps(outdated) }
         if isNew, survey.isRefusedByArchive, let source, try source.grows(withinSeconds: 2 + archiveIntervalSeconds()) {
             throw AdminError(
                 "The former cluster still writes into \(source.title), so it is not lost. Nothing was changed."
             )
         }
+        let replacesCluster =
+            isNew || begun?.slots.count == slotCount && (begun?.nodes.isEmpty == true || survey.isRefusedByArchive)
+        let archived = try states.max { $0.logicalTime < $1.logicalTime }.flatMap {
+            replacesCluster ? try source?.definitions(of: $0, isForeign: survey.isRefusedByArchive) : nil
+        }
+        // The lost cluster may not have got over an earlier loss.
+        if !options.namesTime { facts.inheritedLosses = archived?.table.dataLosses ?? [] }
+        let definitions = try options.keepsConfiguration ? nil : archived.map { try self.plan(for: $0, survey) }
+        if let quorum = definitions?.settings["replica-write-quorum"].flatMap({ Int($0) }) {
+            damage = Damage(survey, writeQuorum: quorum, shardIDs: facts.shards)
+        }
+        var lost = gone
+        for loss in facts.losses {
+            guard let source else { break }
+            for var state in try source.states(of: loss.slots, until: loss.logicalTime) {
+                state.lossTime = loss.logicalTime
+                states.append(state)
+            }
+            lost.formUnion(loss.slots)
+        }
+        journal.partialSlots.formUnion(lost.subtracting(gone))
         let plan = RecoveryPlan(damage, lostSlots: lost, partialSlots: journal.partialSlots)
         guard !plan.shards.isEmpty else { throw AdminError("No node can take the slots. Start new nodes first.") }
-        let open = try plan.shards.filter { $0.former?.slots.subtracting(lost).isEmpty == false }.flatMap {
-            try records(of: $0.primary)
-        }
-        let transactions =
-            try states.isEmpty
-            ? [LostTransactions(of: lost, open: open)]
-            : states.compactMap { try source?.transactions(of: $0, open: open) }
-        (journal.slots, journal.time) = (lost, states.last?.logicalTime ?? 0)
+        let healthy = plan.shards.filter { $0.former?.slots.subtracting(lost).isEmpty == false }
+        let open = try healthy.flatMap { try records(of: $0.primary) }
+        (journal.slots, journal.time) = (lost, states.map(\.logicalTime).max() ?? 0)
         journal.nodes = Set((begun?.nodes ?? []).filter { survey[$0] == nil } + damage.dead.map(\.id)).sorted()
+        let unarchivedNodes = try journal.time == 0 ? [] : unarchived(among: healthy, reporter)
         let run = RecoveryRun(
             cluster: self,
+            options: options,
             plan: plan,
+            facts: facts,
             journal: journal,
             begun: begun,
+            isNew: isNew,
             source: source,
             states: states,
-            transactions: transactions,
-            allowsEvictions: options.allowsEvictions,
-            keepsNoKey: isNew && options.flushes
+            transactions: try states.isEmpty
+                ? [LostTransactions(of: lost, open: open)]
+                : states.compactMap { try source?.transactions(of: $0, open: open) },
+            definitions: definitions,
+            unarchivedNodes: unarchivedNodes
         )
         var change = Change(plan: run.steps, run.run)
         change.remarks = run.remarks
         return change
+    }
+
+    private func nothingToRecover(_ damage: Damage, _ options: RecoveryOptions) throws -> Change {
+        guard damage.dead.isEmpty else {
+            throw AdminError(
+                "The cluster \(damage.isElecting ? "can heal itself by a failover" : "serves all slots") without \(damage.dead.names), so "
+                    + "nothing was changed. Start these nodes again, or take them out with `apus cluster remove`."
+            )
+        }
+        var change = Change(plan: []) { _ in }
+        if damage.survey.keyCount == 0 {
+            change.remarks = [
+                "The cluster has no keys. To restore them, name an earlier time with --to, or --from FOLDER."
+            ]
+        } else if options.namesTime || options.namesSource {
+            change.remarks = ["No slot is lost, so no keys are restored. `apus cluster restore` loads earlier ones."]
+        }
+        return change
+    }
+
+    /// Shards with a copy need no source, so one that cannot be opened must not stop them.
+    private func open(_ options: RecoveryOptions, isNeeded: Bool, _ damage: Damage) throws -> (any RecoverySource)? {
+        guard !options.discardsLostSlots else { return nil }
+        return isNeeded
+            ? try options.openSource() : damage.shards.allSatisfy(\.hasPrimary) ? nil : try? options.openSource()
+    }
+
+    /// Lets the shards that are left upload their last transactions, and returns the primaries that have not.
+    private func unarchived(among shards: [RecoveryPlan.Shard], _ reporter: any Reporter) throws -> [Survey.Node] {
+        var wait = ArchiveWait(self)
+        let living = shards.filter { $0.former?.hasPrimary == true }.map(\.primary)
+        let (late, unknown) = try wait.run(forSeconds: 3, isPatient: false, reporter) { living }
+        return late + unknown + shards.filter { $0.former?.hasPrimary == false }.compactMap(\.former?.owner)
     }
 
     /// The value of a directive on the entry node.
@@ -116,7 +161,7 @@ extension RemoteCluster {
     }
 
     /// Waits until the members have noticed the failures, and have had the time for their own failovers.
-    private func settledDamage(_ reporter: any Reporter) throws -> Damage {
+    private func settledDamage(_ reporter: any Reporter) throws -> (Damage, RecoveryFacts) {
         var survey = try self.survey()
         let quorums = try survey.witnesses.map { node in
             guard try !connection(to: node).call("CONFIG", "GET", RecoveryJournal.directive).elements.isEmpty else {
@@ -125,17 +170,22 @@ extension RemoteCluster {
             return Int(try connection(to: node).setting("replica-write-quorum")) ?? 0
         }
         let timeout = min(max(0, Int(try setting("cluster-node-timeout")) ?? 0), 600_000)
-        var damage = Damage(survey, writeQuorum: quorums.max() ?? 0)
-        if damage.signOfLife != nil || damage.isElecting {
+        func assess() throws -> (Damage, RecoveryFacts) {
+            let facts = try RecoveryFacts(of: survey.witnesses, in: self)
+            return (Damage(survey, writeQuorum: quorums.max() ?? 0, shardIDs: facts.shards), facts)
+        }
+        var (damage, facts) = try assess()
+        var isSettled: Bool { damage.signOfLife == nil && !damage.isElecting && !facts.hasBlankPrimary }
+        if !isSettled {
             reporter.note("Waiting until the nodes have noticed the failures, and have tried their own failovers.")
             _ = try poll(forSeconds: 3 + 2 * timeout / 1000) {
                 survey = try self.survey()
-                damage = Damage(survey, writeQuorum: damage.writeQuorum)
-                return damage.signOfLife == nil && !damage.isElecting && survey.dissenters.isEmpty
+                (damage, facts) = try assess()
+                return isSettled && survey.dissenters.isEmpty
             }
         }
         if let sign = damage.signOfLife { throw AdminError("\(sign) Nothing was changed.") }
-        return damage
+        return (damage, facts)
     }
 
     /// Returns nil unless a recovery has begun.
@@ -152,8 +202,10 @@ extension RemoteCluster {
         return isDone ? RecoveryJournal() : journal
     }
 
-    private func lostSlots(_ damage: Damage, after begun: RecoveryJournal?) throws -> SlotSet {
+    /// The slots that no node has. Those of a loss have a node, with the keys since then.
+    private func lostSlots(_ damage: Damage, after begun: RecoveryJournal?, _ losses: [DataLoss]) throws -> SlotSet {
         var lost = begun?.slots ?? SlotSet()
+        for loss in losses { lost.subtract(loss.slots.intersection(begun?.partialSlots ?? SlotSet())) }
         // A node that has returned before it was forgotten has better data than the source.
         for shard in damage.shards where shard.leader.map({ begun?.nodes.contains($0.id) == true }) == true {
             lost.subtract(shard.slots)
@@ -175,12 +227,14 @@ extension RemoteCluster {
         return lost
     }
 
-    /// Whether the source has newer data of a shard than its best copy.
-    private func isBehind(_ shard: Damage.Shard, _ source: any RecoverySource) -> Bool {
-        guard !shard.hasPrimary, !shard.isLost, let copy = shard.leader,
-            let state = (try? source.states(of: shard.slots, until: 0))?.first
-        else { return false }
-        return state.offset > copy.offset && state.unixMilliseconds > (copy.linkEnd ?? 0) + 2000
+    /// Returns the state of a shard in the source if that has changes which its best copy lacks.
+    private func newerState(of shard: Damage.Shard, in source: any RecoverySource) -> SourceState? {
+        guard !shard.hasPrimary, let copy = shard.copies.first.map(CopyPosition.init(of:)),
+            let states = try? source.states(of: shard.slots, until: 0), states.count == 1,
+            let position = states[0].position, let ranks = try? source.ranks(), position.isAhead(of: copy, ranks),
+            (try? source.hasChanges(in: states[0], after: copy)) == true
+        else { return nil }
+        return states[0]
     }
 
     /// Whether the cluster consists of new nodes that stand in for a lost one.

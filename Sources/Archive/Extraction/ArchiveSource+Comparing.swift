@@ -1,0 +1,102 @@
+// Compares an archive with the nodes of a recovery: the ends of their logs, and their definitions.
+
+package import ApusAdmin
+internal import ApusArchive
+internal import ApusCluster
+internal import ApusCoordination
+internal import ApusLogFormat
+internal import ApusProtocol
+internal import ApusTransactions
+
+extension ArchiveSource {
+    package func ranks() throws -> CopyPosition.Ranks {
+        try open(nil).catalog.timelines.compactMapValues { timeline in
+            timeline.notes.last { !$0.claim.isEmpty }.map { .init(epoch: $0.claim.epoch, startTime: $0.origin.time) }
+        }
+    }
+
+    /// A log also grows by marks and heartbeats, which are no reason to give up a copy.
+    package func hasChanges(in state: SourceState, after position: CopyPosition) throws -> Bool {
+        let reader = try open(state.slots)
+        guard let cut = try reader.catalog.cut(at: state.logicalTime).flatMap(reader.archive.resolve),
+            let legs = cut.parts.first(where: { !$0.slots.isEmpty })?.route.legs
+        else { return false }
+        guard
+            let first = legs.firstIndex(where: {
+                $0.timeline.id == position.timeline ?? $0.timeline.id && $0.offsets.contains(position.offset)
+            })
+        else { return true }
+        var hasChanges = false
+        for leg in legs[first...] {
+            let start = max(position.offset, leg.offsets.lowerBound)
+            try LogReader(archive: reader.archive, leg: leg).read(from: start, until: cut.time) { entry in
+                if case .change = entry { hasChanges = true }
+                if case .record(.decision) = entry { hasChanges = true }
+            }
+        }
+        return hasChanges
+    }
+
+    /// The keys may be those of an earlier time. The users are the newest, so that no revoked password returns.
+    package func definitions(of state: SourceState, isForeign: Bool) throws -> ClusterDefinitions? {
+        let reader = try open(state.slots)
+        let adoptions = try reader.archive.takeovers().names.filter { $0.timeline == 0 }
+        let end = adoptions.first { $0.time > state.logicalTime }?.time
+        guard isForeign || end != nil,
+            let cut = try reader.catalog.cut(at: state.logicalTime).flatMap(reader.archive.resolve)
+        else { return nil }
+        let ancestors = Set(cut.parts.flatMap(\.route.legs).map(\.timeline.id))
+        let timelines = reader.catalog.timelines.values.filter { ancestors.contains($0.id) || $0.lastTime > cut.time }
+        var (users, table) = ([UInt8]?.none, SharedTable())
+        for timeline in timelines.sorted(by: { ($0.lastTime, $0.id) > ($1.lastTime, $1.id) }) {
+            guard let definitions = try newestDefinitions(of: timeline, in: reader.archive) else { continue }
+            guard let entries = SharedTable(file: definitions.sharedTable)?.entries else {
+                throw ArchiveError("The definitions of the archive are from a newer version of Apus.")
+            }
+            table.merge(entries)
+            // A later cluster that has adopted the archive too early has only the users of its files.
+            if users == nil, timeline.lastTime <= end ?? .max { users = definitions.users }
+        }
+        guard let users else {
+            throw ArchiveError(
+                "The archive has lost its users and settings. Pass --keep-configuration to restore only the data."
+            )
+        }
+        return ClusterDefinitions(users: users, table, try placement(at: cut, in: reader.archive))
+    }
+
+    private func newestDefinitions(of timeline: ArchivedTimeline, in archive: Archive) throws -> Definitions? {
+        for name in timeline.definitions.reversed() {
+            do { return try archive.read(name).withBytes(Definitions.init) } catch let error as ArchiveError
+                where error.badObject != nil
+            {
+                reporter.note("Warning: \(error) Some users and settings may be older than the keys.")
+            }
+        }
+        return nil
+    }
+
+    private func placement(at cut: Cut, in archive: Archive) throws -> Placement? {
+        var newest: PlacementRule?
+        for leg in cut.parts.compactMap(\.route.legs.last) {
+            let log = LogReader(archive: archive, leg: leg)
+            try log.read(from: log.offset(before: cut.time) ?? leg.offsets.lowerBound, until: cut.time) { entry in
+                if case .placement(let rule) = entry { newest = max(newest ?? rule, rule) }
+            }
+        }
+        return newest?.placement
+    }
+}
+
+extension ArchiveReader {
+    /// Says why some slots cannot be restored to the end of their log; nil if they can.
+    func shortfall(of slots: SlotSet, after time: Int64) -> String? {
+        let broken = catalog.timelines.values.filter {
+            $0.lastTime > time && $0.notes.last?.claim.slots.overlaps(slots) == true && catalog.hasHole(in: $0.id)
+        }
+        return broken.map(\.lastTime).max().map {
+            "The archive has log of these slots until \(WallTime(catalog.wallTime(at: $0))), but objects before it are "
+                + "missing or damaged. `apus archive verify` names them. If they can be brought back, do that first."
+        }
+    }
+}

@@ -1,0 +1,202 @@
+"""`apus cluster recover` also holds when a second event follows the disaster."""
+
+import shutil
+import signal
+import subprocess
+
+import pytest
+
+import tool
+from archives import moment
+from gateways import TAGS, is_error
+from recommended import Recommended, kill
+from wire import Wire, wait_for, wait_for_value
+
+pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
+
+
+def findings(cluster, node):
+    return cluster.info(node)["cluster_findings"].split(",")
+
+
+def restart_empty(nodes):
+    kill(*nodes)
+    for node in nodes:
+        shutil.rmtree(node.folder / "appendonlydir")
+        (node.folder / "dump.rdb").unlink(missing_ok=True)
+    for node in nodes:
+        node.start()
+
+
+def replace_all(cluster):
+    kill(*cluster.nodes)
+    cluster.start_all()
+
+
+def logs_in(cluster, user, password):
+    with Wire(("127.0.0.1", cluster.living[0].gateway_port)) as wire:
+        return wire.call("AUTH", user, password) == "OK"
+
+
+def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 1)
+    shard = cluster.shard("{b}")
+    for values in (["{b}1", "first", "{b}2", "first", "{b}3", "first"], ["{b}2", "second", "{b}3", "second"]):
+        wait_for_value("OK", lambda words=values: cluster.gateway("MSET", *words), 30)
+        cluster.archive.catch_up()
+        restart_empty(shard)
+        wait_for_value(0, lambda: cluster.gateway("EXISTS", "{b}2"), 30)
+    wait_for_value("OK", lambda: cluster.gateway("SET", "{b}3", "third"), 30)
+    assert "restarted without its data" in cluster.run("check", code=1).stdout
+    successor = cluster.shard("{b}")[1]
+    cluster.call(successor, "CLUSTER", "FAILOVER")
+    wait_for(lambda: "lost-data" in findings(cluster, successor), 30)
+
+    assert "keeps its new value" in cluster.run("recover", "--yes").stdout
+
+    assert cluster.gateway("MGET", "{b}1", "{b}2", "{b}3") == [b"first", b"second", b"third"]
+    assert not any("lost-data" in findings(cluster, node) for node in cluster.nodes)
+    assert "Nothing needs to change" in cluster.run("recover").stdout
+
+
+def test_a_loss_outlasts_its_cluster_and_can_be_accepted(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    cluster.store("old")
+    restart_empty(cluster.shard("{b}"))
+    wait_for(lambda: "lost-data" in findings(cluster, cluster.shard("{b}")[0]), 30)
+    cluster.archive.catch_up()
+    replace_all(cluster)
+
+    cluster.run("recover", "--yes")
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
+
+    restart_empty(cluster.shard("{c}"))
+    assert "Give up the keys" in cluster.run("recover", "--yes", "--without-data").stdout
+    assert cluster.gateway("EXISTS", *TAGS) == 2 and "lost-data" not in findings(cluster, cluster.shard("{c}")[0])
+
+
+def test_new_nodes_become_the_same_cluster_and_survive_their_own_loss(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    library = "#!lua name=shop\nredis.register_function('one', function() return 1 end)"
+    changes = [
+        ("ACL", "SETROLE", "reader", "+get", "~*"),
+        ("ACL", "SETUSER", "app", "resetpass", ">present", "role=reader"),
+        ("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu"),
+        ("CONFIG", "SET", "single-shard-databases", "3"),
+        ("FUNCTION", "LOAD", library),
+        ("FT.CREATE", "books", "PREFIX", 1, "book:", "SCHEMA", "title", "TEXT"),
+        ("FT.DICTADD", "brands", "apus"),
+        ("HSET", "book:1", "title", "swift"),
+    ]
+    assert not any(is_error(cluster.gateway(*words)) for words in changes)
+    cluster.store("old")
+    before = f"{moment():.3f}"
+    assert cluster.gateway("ACL", "DELUSER", "metrics") == 1
+    cluster.archive.catch_up()
+    replace_all(cluster)
+    while_empty = f"{moment():.3f}"
+
+    plan = cluster.run("recover", "--yes", "--to", before).stdout
+    replace_all(cluster)
+    cluster.run("recover", "--yes")
+
+    assert all(name in plan for name in ("app", "metrics", "reader", "maxmemory-policy", "single-shard-databases"))
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
+    assert logs_in(cluster, "app", "present")
+    assert not any(logs_in(cluster, user, cluster.password(user)) for user in ("app", "metrics"))
+    for name, value in (("maxmemory-policy", b"allkeys-lfu"), ("single-shard-databases", b"3")):
+        assert [cluster.call(node, "CONFIG", "GET", name)[1] for node in cluster.nodes] == [value] * 3
+    assert cluster.gateway("FCALL", "one", 0) == 1 and cluster.gateway("FT.DICTDUMP", "brands") == [b"apus"]
+    assert cluster.gateway("FT.SEARCH", "books", "swift", "NOCONTENT") == [1, b"book:1"]
+    assert "cannot be restored" in cluster.archive.run("verify", "--to", while_empty, code=1).stderr
+
+
+def test_new_secrets_keep_the_operator_and_the_replicas_in(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 1)
+    cluster.store("old")
+    former = {user: cluster.password(user) for user in ("admin", "app")}
+    kill(*cluster.nodes)
+    cluster.write_files()
+    cluster.start_all()
+
+    assert "also keeps the password" in cluster.run("recover", "--yes").stdout
+
+    assert all(logs_in(cluster, *login) for login in former.items())
+    assert not logs_in(cluster, "app", cluster.password("app"))
+    for node in cluster.nodes:
+        cluster.call(node, "CLIENT", "KILL", "TYPE", "replica")
+    wait_for_value(4, lambda: cluster.gateway("SETRANGE", "{b}", 3, "s"), 30)
+
+
+def test_a_lowered_quorum_outlasts_a_restart_and_rises_by_itself(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 1)
+    cluster.store("old")
+    primary, replica = cluster.shard("{b}")
+    kill(replica)
+    assert "rises by itself" in cluster.run("recover", "--yes").stdout
+    assert cluster.gateway("SET", "{b}", "alone") == "OK"
+
+    primary.stop()
+    primary.start()
+    wait_for_value("OK", lambda: cluster.gateway("SET", "{b}", "again"), 30)
+    assert "lowered-quorum" in findings(cluster, primary)
+
+    replica = cluster.add()
+    wait_for(lambda: "lowered-quorum" not in findings(cluster, primary), 60)
+    kill(replica)
+    wait_for(lambda: "too-few-replicas" in findings(cluster, primary), 30)
+
+
+def test_a_later_run_fences_an_earlier_one(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    keys = [f"{{b}}{number}" for number in range(20000)]
+    assert cluster.gateway("MSET", *(word for key in keys for word in (key, "old"))) == "OK"
+    cluster.archive.catch_up()
+    kill(*cluster.shard("{b}"))
+    entry = cluster.living[0]
+    words = tool.command(["recover", "--node", entry, *cluster.login, "--yes", "--tier-dir", tmp_path])
+
+    with subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as first:
+        wait_for(lambda: cluster.call(entry, "CONFIG", "GET", "cluster-recovery")[1], 60, 0.002)
+        first.send_signal(signal.SIGSTOP)
+        try:
+            cluster.run("recover", "--yes")
+            assert cluster.gateway("SET", keys[0], "new") == "OK"
+        finally:
+            first.send_signal(signal.SIGCONT)
+        assert "has taken the recovery over" in first.communicate()[1]
+
+    assert cluster.gateway("MGET", *keys) == [b"new"] + [b"old"] * (len(keys) - 1)
+
+
+def test_the_archive_wins_only_against_a_copy_that_lacks_changes(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 1, "--replica-write-quorum", 0)
+    cluster.store("old")
+    (first, behind), (second, current) = cluster.shard("{b}"), cluster.shard("{c}")
+    for replica in (behind, current):
+        replica.stop()
+    assert cluster.call(first, "SET", "{b}", "new") == "OK"
+    cluster.archive.catch_up()
+    kill(first, second)
+    for replica in (behind, current):
+        replica.start()
+
+    plan = cluster.run("recover", "--yes").stdout
+
+    assert f"come from {current.host}:{current.port}" in plan and plan.count("come from the archive") == 1
+    assert cluster.gateway("MGET", "{b}", "{c}") == [b"new", b"old"]
+
+
+def test_a_lack_of_room_is_found_before_a_node_is_forgotten(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    for number in range(40):
+        assert cluster.gateway("SETRANGE", f"{{b}}{number}", 1 << 20, "x") == (1 << 20) + 1
+    cluster.archive.catch_up()
+    kill(*cluster.shard("{b}"))
+    for node in cluster.living:
+        assert cluster.call(node, "CONFIG", "SET", "maxmemory", "30mb", "maxmemory-policy", "allkeys-lru") == "OK"
+
+    refusal = cluster.run("recover", "--yes", code=1).stderr
+
+    assert "--allow-evictions" in refusal and "same command" not in refusal
+    assert cluster.info(cluster.living[0])["cluster_known_nodes"] == "3"
