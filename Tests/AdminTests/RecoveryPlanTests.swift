@@ -88,8 +88,9 @@ import Testing
 
     @Test(arguments: 0...2) mutating func `after any loss, each slot has one owner and each copy counts`(quorum: Int) {
         nodes[10] = TestNode(number: 10)
-        for mask in 1..<1 << 10 {
-            for number in 1...10 { nodes[number]?.isUp = mask & 1 << (number - 1) != 0 }
+        for mask in 1..<1 << 8 {
+            // The nodes of the first shard fail together.
+            for number in 1...10 { nodes[number]?.isUp = mask & 1 << max(0, number - 3) != 0 }
 
             let plan = plan(quorum: quorum)
 

@@ -47,7 +47,7 @@ def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path
         restart_empty(shard)
         wait_for_value(0, lambda: cluster.gateway("EXISTS", "{b}2"), 30)
     wait_for_value("OK", lambda: cluster.gateway("SET", "{b}3", "third"), 30)
-    assert "restarted without its data" in cluster.run("check", code=1).stdout
+    assert "restarted without its data" in cluster.run("check", code=2).stdout
     successor = cluster.shard("{b}")[1]
     cluster.call(successor, "CLUSTER", "FAILOVER")
     wait_for(lambda: "lost-data" in findings(cluster, successor), 30)
@@ -129,7 +129,7 @@ def test_new_secrets_keep_the_operator_and_the_replicas_in(start, tmp_path):
 
 
 def test_a_lowered_quorum_outlasts_a_restart_and_rises_by_itself(start, tmp_path):
-    cluster = Recommended(start, tmp_path, 1)
+    cluster = Recommended(start, tmp_path, 1, "--replica-write-quorum", 1)
     cluster.store("old")
     primary, replica = cluster.shard("{b}")
     kill(replica)

@@ -72,17 +72,8 @@ package struct ArchiveSource: RecoverySource {
     {
         var reader = try open(state.slots)
         (reader.space, reader.laterDecisions) = (space, transactions.decisions)
-        // A second run replaces the files that an interrupted one has left.
-        let folder = "\(space.folder)/apus-recovery-\(getuid())-\(reader.archive.id.hexText)-\(state.slots.min() ?? 0)"
-        guard unsafe mkdir(folder, 0o700) == 0 || errno == EEXIST else { throw SystemError("create \(folder)") }
-        var status = stat()
-        let descriptor = unsafe Glibc.open(folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+        let (folder, descriptor) = try lockFolder(named: "apus-recovery-\(getuid())-\(reader.archive.id.hexText)")
         defer { close(descriptor) }
-        guard unsafe fstat(descriptor, &status) == 0, status.st_uid == getuid(),
-            flock(descriptor, LOCK_EX | LOCK_NB) == 0
-        else {
-            throw AdminError("Another recovery or another user has the folder \(folder).")
-        }
         func empty() { try? Files.forEachName(in: folder) { Files.remove("\(folder)/\($0)") } }
         empty()
         defer {
@@ -91,6 +82,23 @@ package struct ArchiveSource: RecoverySource {
         }
         _ = try reader.extract(.logical(state.logicalTime), into: folder)
         try body(folder)
+    }
+
+    /// Takes the first folder that no state and no other run uses. So a second run replaces the files of an interrupted one.
+    private func lockFolder(named name: String) throws -> (path: String, descriptor: Int32) {
+        for number in 0...slotCount {
+            let folder = "\(space.folder)/\(name)-\(number)"
+            guard unsafe mkdir(folder, 0o700) == 0 || errno == EEXIST else { throw SystemError("create \(folder)") }
+            var status = stat()
+            let descriptor = unsafe Glibc.open(folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+            guard unsafe fstat(descriptor, &status) == 0, status.st_uid == getuid() else {
+                close(descriptor)
+                throw AdminError("Another user has the folder \(folder). Name another place with --tier-dir.")
+            }
+            if flock(descriptor, LOCK_EX | LOCK_NB) == 0 { return (folder, descriptor) }
+            close(descriptor)
+        }
+        throw AdminError("No folder in \(space.folder) can be locked. Name another place with --tier-dir.")
     }
 
     package func grows(withinSeconds seconds: Int) throws -> Bool {

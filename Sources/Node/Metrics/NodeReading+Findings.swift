@@ -94,7 +94,8 @@ extension NodeReading {
     private func hasLostData(_ map: SlotMap?) -> Bool {
         guard let map else { return false }
         return node.sharedState.dataLosses.withLock { $0 }.contains { loss in
-            configuration.isBusAuthenticated ? loss.slots.contains(where: map.isMine) : loss.node == map.ownID
+            configuration.isBusAuthenticated
+                ? map.isPrimary && loss.slots.contains(where: map.isMine) : loss.node == map.ownID
         }
     }
 

@@ -5,6 +5,7 @@ internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusProtocol
+internal import ApusSystem
 
 extension RecoveryRun {
     var steps: [String] {
@@ -95,9 +96,14 @@ extension RecoveryRun {
         guard slots.overlaps(plan.lostSlots) else { return [] }
         guard let source else { return ["\(slots.intersection(plan.lostSlots).summary): all keys are lost."] }
         return states.filter { $0.slots.overlaps(slots) }.map {
-            "\($0.slots.intersection(slots).summary): the data come from \(source.title), and are \(ageText(of: $0.unixMilliseconds)) old. "
+            "\($0.slots.intersection(slots).summary): the data come from \(source.title)\(age(of: $0)). "
                 + "Writes after \(WallTime($0.unixMilliseconds))\($0.precedesLoss ? " and before the restart" : "") are lost."
         }
+    }
+
+    private func age(of state: SourceState) -> String {
+        Clock.unixMilliseconds() - 60_000 > state.unixMilliseconds
+            ? ", and are \(ageText(of: state.unixMilliseconds)) old" : ""
     }
 
     private func origin(of shard: Damage.Shard) -> String {
