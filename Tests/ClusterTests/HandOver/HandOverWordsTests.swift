@@ -22,7 +22,7 @@ private let messages: [HandOverMessage] = [
     ),
     .openVotes([vote, OpenVote(epoch: .max, candidate: id("d"), shard: vote.shard, transfers: [])]),
     .positionQuestion(round: 3),
-    .position(DataPosition(standing: .intact, history: .max, epoch: 4, offset: 5), round: 3),
+    .position(CopyPosition(standing: .intact, history: .max, epoch: 4, offset: 5), round: 3),
     .offerQuestion(transfer),
     .offer(name: id("a"), stands: true),
 ]

@@ -124,7 +124,7 @@ extension ClusterState {
         let isEmpty = core.myself.isPrimary
         follow(primary)
         // A primary that has lost its slots keeps the id of its former shard.
-        if isEmpty { core.replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil) }
+        if isEmpty { core.replication.noteNewPrimary(at: CopyPosition(standing: .empty), upToDateAt: nil) }
     }
 
     /// CLUSTER REPLICATE NO ONE: becomes a primary without slots and without data.

@@ -96,7 +96,7 @@ struct Reentry: Sendable {
         // The shard has done without this copy, which must not hold up an election when it joins again. A single
         // stranger may be a primary that has gone back in time.
         if isForgottenNow, strangers.count > 1, core.myself.isReplica, !core.replication.isLoadingFiles {
-            core.replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil)
+            core.replication.noteNewPrimary(at: CopyPosition(standing: .empty), upToDateAt: nil)
         }
         guard isForgottenNow != isForgotten else { return }
         core.log(

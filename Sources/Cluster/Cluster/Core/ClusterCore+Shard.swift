@@ -2,9 +2,9 @@
 
 extension ClusterCore {
     /// This node's position in the data of its shard.
-    var position: DataPosition {
+    var position: CopyPosition {
         guard hasCurrentData else { return replication.position(at: replicationOffset) }
-        return DataPosition(
+        return CopyPosition(
             standing: .intact,
             history: replication.history,
             epoch: myself.configEpoch,
@@ -37,7 +37,7 @@ extension ClusterCore {
     /// The offset for other nodes.
     var comparableOffset: UInt64 { distrustsOffset ? 0 : replicationOffset }
 
-    /// Whether this node has got another primary, and no `DataPosition` can tell others what its offset means.
+    /// Whether this node has got another primary, and no `CopyPosition` can tell others what its offset means.
     var distrustsOffset: Bool {
         myself.isReplica && replication.hasForeignOffset && configuration.replicaWriteQuorum > 0 && !decidesByMajority
     }

@@ -27,7 +27,7 @@ struct ReplicationState: Sendable {
     /// The beginning of the replication ID that the server has reported last.
     var history: UInt64 = 0
     /// The position when this node last had the data of a primary, or had loaded its files.
-    private var last = DataPosition(standing: .empty)
+    private var last = CopyPosition(standing: .empty)
     /// Whether the node has started, and has not yet loaded its files.
     private(set) var isLoadingFiles = false
     /// The slots that the primary has lost, until its deletion of their keys must have arrived.
@@ -40,7 +40,7 @@ struct ReplicationState: Sendable {
 
     /// The position of a replica. Until it has synchronized with a new primary, its offset continues the former
     /// history.
-    func position(at offset: UInt64) -> DataPosition {
+    func position(at offset: UInt64) -> CopyPosition {
         var position = last
         if position.standing == .intact { position.offset = offset }
         return position
@@ -51,7 +51,7 @@ struct ReplicationState: Sendable {
         // The server repeats its report while the link is down. The primary may get a new epoch meanwhile, with changes
         // that this node lacks.
         if !isSynchronized || last.history != history || last.offset != offset {
-            last = DataPosition(standing: .intact, history: history, epoch: primaryEpoch, offset: offset)
+            last = CopyPosition(standing: .intact, history: history, epoch: primaryEpoch, offset: offset)
         }
         (upToDateAt, hasForeignOffset) = (time, false)
         if let end = lostSlots?.deletedBy, time > end { lostSlots = nil }
@@ -73,12 +73,12 @@ struct ReplicationState: Sendable {
     mutating func takeLostSlots() -> SlotSet { lostSlots.take()?.slots ?? SlotSet() }
 
     /// Records that the node has started, and loads its files.
-    mutating func noteStart() { (last, isLoadingFiles) = (DataPosition(standing: .loading), true) }
+    mutating func noteStart() { (last, isLoadingFiles) = (CopyPosition(standing: .loading), true) }
 
     /// Records that the data are deleted for a snapshot.
     mutating func noteRemoval() {
         upToDateAt = nil
-        if last.standing != .empty { last = DataPosition(standing: .loading) }
+        if last.standing != .empty { last = CopyPosition(standing: .loading) }
     }
 
     /// Records that the loaded files have data of this shard, which were complete at `time`.
@@ -86,19 +86,19 @@ struct ReplicationState: Sendable {
 
     mutating func noteLoaded(history: UInt64, offset: UInt64) {
         isLoadingFiles = false
-        if last.standing == .loading { last = DataPosition(standing: .restarted, history: history, offset: offset) }
+        if last.standing == .loading { last = CopyPosition(standing: .restarted, history: history, offset: offset) }
     }
 
     /// Records that the loaded files are an old copy, which any other data of the shard outrank.
     mutating func noteOutdatedFiles() {
-        last = DataPosition(standing: .restarted)
+        last = CopyPosition(standing: .restarted)
         upToDateAt = nil
     }
 
     /// Records that this node has got another primary.
     ///
     /// - Parameter position: its position in the data of that primary's shard.
-    mutating func noteNewPrimary(at position: DataPosition, upToDateAt time: Instant?) {
+    mutating func noteNewPrimary(at position: CopyPosition, upToDateAt time: Instant?) {
         (last, upToDateAt, hasForeignOffset) = (position, time, true)
     }
 

@@ -6,7 +6,7 @@ enum HandOverMessage: Equatable, Sendable {
     /// Precedes a vote on the same link, or comes in its place.
     case openVotes([OpenVote])
     case positionQuestion(round: UInt64)
-    case position(DataPosition, round: UInt64)
+    case position(CopyPosition, round: UInt64)
     /// Asks the owner of the slots whether it still offers them.
     case offerQuestion(SlotTransfer)
     /// The sender offers the slots in the config epoch of its header, or the offer has ended for good.
@@ -26,7 +26,7 @@ enum HandOverMessage: Equatable, Sendable {
             case (1, _): words.parsed(by: OpenVote.init(word:)).map { .openVotes($0) }
             case (2, 1): UInt64(words[0]).map { .positionQuestion(round: $0) }
             case (3, 2):
-                DataPosition(word: words[1]).flatMap { position in
+                CopyPosition(word: words[1]).flatMap { position in
                     UInt64(words[0]).map { .position(position, round: $0) }
                 }
             case (4, 1): SlotTransfer(word: words[0]).map { .offerQuestion($0) }

@@ -50,7 +50,7 @@ extension OpenVote {
     }
 }
 
-extension DataPosition {
+extension CopyPosition {
     var word: String { "\(standing.rawValue):\(history):\(epoch):\(offset)" }
 
     init?(word: Substring) {

@@ -3,7 +3,7 @@
 
 struct ShardSurvey: Sendable {
     struct Answer: Sendable {
-        let position: DataPosition
+        let position: CopyPosition
         /// The primary of the node that has answered; nil if that is a primary.
         let primary: NodeID?
     }
@@ -34,14 +34,14 @@ struct ShardSurvey: Sendable {
     }
 
     /// The `members` that may have confirmed a change that the node at `own` lacks.
-    func doubts(among members: [NodeID], about own: DataPosition) -> [NodeID] {
+    func doubts(among members: [NodeID], about own: CopyPosition) -> [NodeID] {
         members.filter { id in
             answers[id].map { $0.position.mayLackConfirmedChanges || $0.position.isAhead(of: own) } ?? true
         }
     }
 
     /// The `members` that may have more data than the node at `own`.
-    func superiors(among members: [NodeID], to own: DataPosition) -> [NodeID] {
+    func superiors(among members: [NodeID], to own: CopyPosition) -> [NodeID] {
         members.filter { id in
             answers[id].map { $0.position.standing == .loading || $0.position.isAhead(of: own) } ?? true
         }
@@ -52,5 +52,5 @@ struct ShardSurvey: Sendable {
         members.filter { answers[$0]?.primary != primary }
     }
 
-    func position(of node: NodeID) -> DataPosition? { answers[node]?.position }
+    func position(of node: NodeID) -> CopyPosition? { answers[node]?.position }
 }

@@ -106,7 +106,7 @@ extension ClusterState {
             )
         } else {
             // This node's data belongs to its old shard, so it cannot be elected until it has copied the new primary.
-            core.replication.noteNewPrimary(at: DataPosition(standing: .empty), upToDateAt: nil)
+            core.replication.noteNewPrimary(at: CopyPosition(standing: .empty), upToDateAt: nil)
             core.setShard(core.nodes[primary].shard, of: .myself)
         }
         core.survey.end()

@@ -5,7 +5,7 @@
 
 struct ReplicaStatus: Equatable, Sendable {
     let primary: NodeID
-    let position: DataPosition
+    let position: CopyPosition
     /// For how long the replica has not got the changes of its primary; nil while it gets them.
     let linkDownMilliseconds: UInt32?
     /// Whether its settings and the age of its data let it ask for votes.
@@ -31,7 +31,7 @@ extension ReplicaStatus {
     init?(_ message: ModuleMessage) {
         guard message.module == Self.module, message.type == 0, message.payload.count <= 1024 else { return nil }
         let words = String(decoding: message.payload, as: UTF8.self).split(separator: " ")
-        guard words.count >= 6, let primary = NodeID(words[0]), let position = DataPosition(word: words[1]),
+        guard words.count >= 6, let primary = NodeID(words[0]), let position = CopyPosition(word: words[1]),
             words[2] == "up" || UInt32(words[2]) != nil, let mayStand = Bool(String(words[3])),
             let writeQuorum = Int(words[4]), let isAnnounced = Bool(String(words[5]))
         else { return nil }

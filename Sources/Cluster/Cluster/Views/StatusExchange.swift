@@ -51,7 +51,7 @@ struct StatusExchange: Sendable {
         guard node.replicationOffset > 0 else { return nil }
         return ReplicaStatus(
             primary: primary.id,
-            position: DataPosition(standing: .intact, offset: node.replicationOffset),
+            position: CopyPosition(standing: .intact, offset: node.replicationOffset),
             linkDownMilliseconds: primary.isFailed || primary.isSuspected ? 0 : nil,
             mayStand: !node.flags.contains(.noFailover),
             writeQuorum: core.configuration.replicaWriteQuorum,

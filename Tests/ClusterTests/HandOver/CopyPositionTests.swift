@@ -4,12 +4,12 @@ import Testing
 
 @testable import ApusCluster
 
-private func intact(history: UInt64, epoch: UInt64, offset: UInt64) -> DataPosition {
-    DataPosition(standing: .intact, history: history, epoch: epoch, offset: offset)
+private func intact(history: UInt64, epoch: UInt64, offset: UInt64) -> CopyPosition {
+    CopyPosition(standing: .intact, history: history, epoch: epoch, offset: offset)
 }
 
-private func restarted(history: UInt64, offset: UInt64) -> DataPosition {
-    DataPosition(standing: .restarted, history: history, offset: offset)
+private func restarted(history: UInt64, offset: UInt64) -> CopyPosition {
+    CopyPosition(standing: .restarted, history: history, offset: offset)
 }
 
 @Suite struct `A position` {
@@ -28,9 +28,9 @@ private func restarted(history: UInt64, offset: UInt64) -> DataPosition {
             intact(history: 1, epoch: 3, offset: 8)
         ),
         ("a node without files", restarted(history: 1, offset: 9), restarted(history: 0, offset: 0)),
-        ("a node that has never synchronized", restarted(history: 0, offset: 0), DataPosition(standing: .empty)),
+        ("a node that has never synchronized", restarted(history: 0, offset: 0), CopyPosition(standing: .empty)),
     ])
-    func `is ahead of`(_ what: String, ahead: DataPosition, behind: DataPosition) {
+    func `is ahead of`(_ what: String, ahead: CopyPosition, behind: CopyPosition) {
         #expect(ahead.isAhead(of: behind))
         #expect(!behind.isAhead(of: ahead))
         #expect(!ahead.isAhead(of: ahead))

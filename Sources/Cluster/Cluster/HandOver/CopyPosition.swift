@@ -1,6 +1,6 @@
 // How much of its shard's data a node has. Elections compare positions, so that the winner has all acknowledged writes.
 
-struct DataPosition: Equatable, Sendable {
+struct CopyPosition: Equatable, Sendable {
     enum Standing: String, Sendable {
         /// The node has not copied a primary of this shard.
         case empty
@@ -27,7 +27,7 @@ struct DataPosition: Equatable, Sendable {
     ///
     /// A former primary can have a greater offset than the replicas of its successor, with changes that nobody has
     /// confirmed. So offsets are compared only within one history, or if nothing else is known.
-    func isAhead(of other: DataPosition) -> Bool {
+    func isAhead(of other: CopyPosition) -> Bool {
         guard hasData else { return false }
         guard other.hasData else { return true }
         if history == other.history { return offset > other.offset }
@@ -39,7 +39,7 @@ struct DataPosition: Equatable, Sendable {
     ///
     /// A primary then goes on alone, so an intact replica may have missed whole histories. Each history continues the
     /// offsets of the one before.
-    func hasMore(than other: DataPosition) -> Bool {
+    func hasMore(than other: CopyPosition) -> Bool {
         let areComparable = hasData && other.hasData && history != 0 && other.history != 0
         return areComparable && standing != other.standing ? offset > other.offset : isAhead(of: other)
     }
