@@ -85,7 +85,7 @@ extension ClusterState {
         for index in core.nodes.indices { core.setOwner(of: core.nodes[index].slots, to: nil) }
         for index in core.nodes.indices where index != .myself { removeMember(index) }
         core.nodes[.myself].flags.remove(.attractsReplicas)
-        core.removedNodes = RemovedNodes()
+        (core.removedNodes, core.journal) = (RemovedNodes(), SlotJournal())
         core.autopilotRecord = AutopilotRecord(hasLeft: hasLeft)
         forEachService { $0.reset(&$1) }
         seeds.reset()

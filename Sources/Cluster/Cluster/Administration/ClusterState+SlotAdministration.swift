@@ -21,7 +21,7 @@ extension ClusterState {
         }
         try core.checkMayOwnSlots(.myself)
         for slot in added { core.slots.importing[slot] = nil }
-        core.setOwner(of: seen, to: .myself)
+        core.assignToMyself(seen)
         // nodes.conf is saved without waiting for fsync, because no epoch changes, and because redis-cli adds thousands
         // of slots one by one.
         core.schedule(.save)
@@ -104,7 +104,11 @@ extension ClusterState {
             }
             core.slots.importing[slot] = nil
             core.schedule(.pongBroadcast)
+            core.take(SlotSet([slot]))
+        } else if owner == .myself {
+            core.assignToMyself(SlotSet([slot]))
+        } else {
+            core.setOwner(of: slot, to: owner)
         }
-        core.setOwner(of: slot, to: owner)
     }
 }

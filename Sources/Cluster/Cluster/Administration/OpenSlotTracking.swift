@@ -59,7 +59,7 @@ enum OpenSlotTracking {
     /// Takes the slots whose import the former primary has finished but not announced. Called after a promotion.
     static func inherit(_ core: inout ClusterCore) {
         let finished = SlotSet(core.slots.finishedImports.filter { core.slots.importing[$0] != nil })
-        core.setOwner(of: finished, to: .myself)
+        core.take(finished)
         let own = core.myself.slots
         core.slots.migrating = core.slots.migrating.filter { own.contains($0.key) }
         core.slots.importing = core.slots.importing.filter { !own.contains($0.key) }

@@ -41,7 +41,7 @@ enum Grants {
             "This node takes the slots \(taken) from node \(core.nodes[source].id), "
                 + "with epoch \(core.myself.configEpoch)"
         )
-        core.setOwner(of: taken, to: .myself)
+        core.take(taken)
         core.schedule([.durableSave, .pongBroadcast])
     }
 }

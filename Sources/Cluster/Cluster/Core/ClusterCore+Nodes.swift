@@ -164,7 +164,7 @@ extension ClusterCore {
     mutating func setShard(_ shard: ShardID, of index: NodeIndex) {
         guard nodes[index].shard != shard else { return }
         nodes[index].shard = shard
-        schedule(.save)
+        schedule(index == .myself ? [.save, .slotMap] : .save)
     }
 
     /// Stores the replication offset of a node. CLUSTER SLOTS does not show replicas with offset 0, so a change from or

@@ -30,6 +30,7 @@ package struct ClusterCore: Sendable {
         didSet { if replicationOffset != oldValue { outbox.noteNewOffset() } }
     }
     var keyReport = KeyReport()
+    var journal = SlotJournal()
     package var autopilotRecord = AutopilotRecord()
 
     var outbox = Outbox()

@@ -53,7 +53,7 @@ struct Candidacy: Sendable {
     static func take(_ transfers: [SlotTransfer], _ core: inout ClusterCore) {
         for transfer in transfers {
             core.log(.notice, "This node takes the slots \(transfer.slots), with epoch \(core.myself.configEpoch)")
-            core.setOwner(of: transfer.slots, to: .myself)
+            core.take(transfer.slots, by: transfer.name.prefix)
         }
         core.schedule(.handOver)
     }

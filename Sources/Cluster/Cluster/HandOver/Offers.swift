@@ -115,7 +115,9 @@ struct Offers: Sendable {
             let isTaken = !core.nodes.indices.contains {
                 core.nodes[$0].shard == offer.shard && core.nodes[$0].slots.overlaps(offer.slots)
             }
-            if !isTaken {
+            if isTaken {
+                core.journal.add(SlotEvent(offer.slots, .gave(offer.name.prefix)))
+            } else {
                 core.log(.notice, "The offer of the slots \(offer.slots) has ended. Their owner stays the same")
             }
             core.add(.offerDidEnd(name: offer.name, isTaken: isTaken))

@@ -78,6 +78,7 @@ extension NodesConfiguration {
             if name == "currentEpoch" { currentEpoch = try number(value, "currentEpoch") }
             if name == "lastVoteEpoch" { lastVoteEpoch = try number(value, "lastVoteEpoch") }
             if name == "apusVersion" { serverVersion = value.isEmpty ? nil : String(value) }
+            if name == SlotJournal.name { journal.read(value) }
             guard identity.read(name, value), handOvers.read(name, value), autopilot.read(name, value),
                 roll.read(name, value), copies.read(name, value), timeouts.read(name, value)
             else {

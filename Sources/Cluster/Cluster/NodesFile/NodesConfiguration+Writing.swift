@@ -15,6 +15,7 @@ extension NodesConfiguration {
         if roll != VoterRoll() { text += "vars voters \(roll.word)\n" }
         if copies != CopyRecord() { text += "vars\(copies.text)\n" }
         if timeouts != TimeoutRecord() { text += "vars\(timeouts.text)\n" }
+        if !journal.events.isEmpty { text += "vars\(journal.text)\n" }
         return text + "vars currentEpoch \(currentEpoch) lastVoteEpoch \(lastVoteEpoch)\(handOvers.text)\n"
     }
 }

@@ -36,6 +36,7 @@ public struct NodesConfiguration: Equatable, Sendable {
     public var lastVoteEpoch: UInt64
     var identity = Identity()
     var handOvers = HandOverRecord()
+    var journal = SlotJournal()
     var autopilot = AutopilotRecord()
     var roll = VoterRoll()
     var copies = CopyRecord()

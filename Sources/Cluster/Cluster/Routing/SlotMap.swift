@@ -48,6 +48,10 @@ public final class SlotMap: Sendable {
     public let isPrimary: Bool
     /// The primary of this node if it is a replica, nil if unknown.
     public let primary: NodeIndex?
+    /// The shard of this node. Nil in a map that only allows an import.
+    package let shard: ShardID?
+    /// Why slots have come to that shard, or have left it.
+    package let journal: SlotJournal
     public let health: ClusterHealth
     public let allowsReadsWhenDown: Bool
     public let allowsShardPubSubWhenDown: Bool
@@ -87,6 +91,7 @@ public final class SlotMap: Sendable {
         self.endpoints = endpoints
         isPrimary = state.myself.isPrimary
         primary = state.myself.replicaOf
+        (shard, journal) = (state.myself.shard, state.core.journal)
         health = state.health
         allowsReadsWhenDown = state.configuration.allowsReadsWhenDown
         allowsShardPubSubWhenDown = state.configuration.allowsShardPubSubWhenDown
@@ -141,6 +146,7 @@ public final class SlotMap: Sendable {
         endpoints = map.endpoints
         isPrimary = map.isPrimary
         primary = map.primary
+        (shard, journal) = (map.shard, map.journal)
         health = .fail
         allowsReadsWhenDown = map.allowsReadsWhenDown
         allowsShardPubSubWhenDown = map.allowsShardPubSubWhenDown
@@ -170,6 +176,7 @@ public final class SlotMap: Sendable {
         (endpoints, migrating, importing) = ([], [:], [:])
         owners = (0..<slotCount).map { slots.contains($0) ? NodeIndex.myself.rawValue : .max }
         (isPrimary, primary, health) = (true, nil, .ok)
+        (shard, journal) = (nil, SlotJournal())
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
         preferredEndpoint = .ip
         topologyHash = 0

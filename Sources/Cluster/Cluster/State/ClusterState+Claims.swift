@@ -71,6 +71,8 @@ extension ClusterState {
             if owner == primary { isMyShardsLoss = true }
         }
         if core.slots.hasOpenSlots { for slot in won { OpenSlotTracking.settle(slot, takenBy: claimant, &core) } }
+        // A replica may be promoted before the note of its primary arrives.
+        if core.nodes[claimant].shard == core.myself.shard { core.noteArrival(of: won) }
         core.setOwner(of: won, to: claimant)
         if !won.isEmpty { core.schedule(.save) }
         if record.isEmpty, !won.isEmpty { lease.requestFirstContact(with: claimant, &core) }
@@ -153,7 +155,7 @@ extension ClusterState {
         } else if !unowned.isEmpty {
             core.log(.notice, "This node takes the slots \(unowned), because it has keys in them and no node owns them")
             for slot in unowned { core.slots.importing[slot] = nil }
-            core.setOwner(of: unowned, to: .myself)
+            core.assignToMyself(unowned)
             core.schedule(.save)
         }
         if !foreign.isEmpty {

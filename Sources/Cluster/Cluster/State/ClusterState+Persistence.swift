@@ -9,6 +9,7 @@ extension ClusterState {
             lastVoteEpoch: core.epochs.lastVote,
             identity: core.identity,
             handOvers: handOverRecord,
+            journal: core.journal,
             autopilot: core.autopilotRecord,
             roll: core.nodes.roll,
             copies: restart.record(core),
@@ -51,6 +52,7 @@ extension ClusterState {
         }
         membership.distrustOwnAddress()
         core.identity = saved.identity
+        core.journal = saved.journal
         core.autopilotRecord = saved.autopilot
         core.nodes.roll = saved.roll
         core.restore(saved.timeouts)

@@ -108,6 +108,7 @@ extension ClusterState {
             // This node's data belongs to its old shard, so it cannot be elected until it has copied the new primary.
             core.replication.noteNewPrimary(at: CopyPosition(standing: .empty), upToDateAt: nil)
             core.setShard(core.nodes[primary].shard, of: .myself)
+            core.journal = SlotJournal()
         }
         core.survey.end()
         restart.stopYielding(&handOver, &core)
@@ -161,6 +162,7 @@ extension ClusterState {
         failover.cancel(&core)
         core.becomePrimary(.myself)
         core.nodes[.myself].shard = .random(using: &core.random)
+        core.journal = SlotJournal()
         core.slots.closeAll()
         core.add(.dropAllKeys)
     }

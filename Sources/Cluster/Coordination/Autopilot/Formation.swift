@@ -134,7 +134,7 @@ struct Formation: Sendable {
             state.core.nodes[.myself].configEpoch = max(state.myself.configEpoch, epoch)
             state.core.epochs.current = max(state.core.epochs.current, epoch)
             let unowned = SlotSet(share.filter { state.core.slots.owner(of: $0) == nil })
-            state.core.setOwner(of: unowned, to: .myself)
+            state.core.assignToMyself(unowned)
             state.core.schedule(.pongBroadcast)
         case .replica(let id) where state.myself.isPrimary && state.myself.slots.isEmpty:
             guard let primary = state.nodes.index(of: id) else {
