@@ -150,7 +150,10 @@ let package = Package(
             on: ["CCurl", "COpenSSL", "CZstd", "Protocol", "Cluster", "Configuration", "System"],
             settings: small
         ),
-        floor("LogFormat", on: ["Protocol", "Configuration", "Commands", "Engine", "Transactions", "Archive"]),
+        floor(
+            "LogFormat",
+            on: ["Protocol", "Cluster", "Configuration", "Commands", "Engine", "Transactions", "Archive"]
+        ),
         floor("Storage", on: belowEngine + ["Coordination", "Engine", "Transactions", "System", "Link", "LogFormat"]),
         floor("Gateway", on: belowEngine + ["Engine", "Transactions", "System", "Link"]),
         floor("ArchiveRules", on: ["Protocol", "Cluster", "Configuration", "Archive", "LogFormat"], settings: small),

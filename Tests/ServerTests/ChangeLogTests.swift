@@ -31,16 +31,16 @@ private final class Chain {
             log: Log(),
             host: IdleHost()
         )
-        follow(oldID, snapshotDatabase: 0)
+        follow(oldID, snapshot: LoadingStatus())
         log.addReader(1, from: 100, worker: 0)
     }
 
     var log: ChangeLog { node.storage.changeLog }
 
-    func follow(_ id: String, snapshotDatabase: Int? = nil) {
+    func follow(_ id: String, snapshot: LoadingStatus? = nil) {
         let executor = node.workers[0].executor
         executor.withPartitions(node.core.partitions.all) {
-            log.follow(id, at: 100, snapshotDatabase: snapshotDatabase, executor)
+            log.follow(id, at: 100, snapshot: snapshot, executor)
         }
     }
 

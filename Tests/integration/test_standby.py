@@ -464,7 +464,27 @@ def test_a_replica_that_leads_with_other_data_is_copied(start, archive, way, lin
     assert len(archive.windows()) == 1 and "without its data" not in archive.run("list").stdout
 
 
-@pytest.mark.parametrize("cause", ["no data", "unlogged change", "new replication id"])
+def test_a_restarted_replica_knows_its_timeline_under_a_new_replication_id(start, archive):
+    source, heir = form(start, 1, *archive.options, *DEBUG, "--save", "", "--repl-diskless-sync-delay", 0, spares=1)
+    assert heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
+    heir.wait_for_link()
+    archive.catch_up()
+    standby = start("apus", "--standby-of", archive.url)
+    source.wire().pipeline([("SET", "precious", 1), ("WAIT", 1, 10_000)])
+    catch_up(standby)
+    source.kill()
+    assert heir.call("DEBUG", "CHANGE-REPL-ID") == "OK"
+    heir.save()
+    heir.restart()
+
+    assert heir.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
+    wait_for_value(1, lambda: heir.call("INCR", "a"), 30)
+
+    assert catch_up(standby)["copies"] == "1"
+    assert (standby.call("GET", "precious"), standby.call("GET", "a")) == (b"1", b"1")
+
+
+@pytest.mark.parametrize("cause", ["no data", "unlogged change"])
 def test_a_restarted_replica_that_leads_without_the_log_is_noticed(start, archive, cause):
     source, heir = form(start, 1, *archive.options, *DEBUG, "--save", "", "--repl-diskless-sync-delay", 0, spares=1)
     assert heir.call("CLUSTER", "REPLICATE", source.id) == "OK"
@@ -477,9 +497,6 @@ def test_a_restarted_replica_that_leads_without_the_log_is_noticed(start, archiv
     if cause == "unlogged change":
         heir.save()
         assert heir.call("DEBUG", "RELOAD", "NOSAVE") == "OK"
-        heir.save()
-    elif cause == "new replication id":
-        assert heir.call("DEBUG", "CHANGE-REPL-ID") == "OK"
         heir.save()
     heir.restart()
 

@@ -92,7 +92,11 @@ package final class Archiver: Sendable {
             return
         }
         let history = log.history.previousID.map(ReplicationHistory.number)
-        let lineage = position.lineages.last { $0.history == history }
+        // Files of version 1.3 name no timeline. If the spool does not know theirs, they belong to another archive.
+        let named = storage.loading.withLock { $0.position.timeline }
+        let known = position.lineages.last { named == 0 ? $0.history == history : $0.timeline == named }
+        let lineage = history.flatMap { history in known.map { Marker.Lineage(timeline: $0.timeline, history: history) }
+        }
         // Other files may have changes that the archive has never seen.
         let isEmpty = executor.call.keyspaces.allSatisfy { $0.totalCount == 0 }
         marker.resume(lineage, after: lineage != nil || isEmpty ? position.own : nil)

@@ -164,6 +164,20 @@ final class Marker: ChangeMarker {
         return timeline
     }
 
+    func timeline(at offset: Int64, in history: ReplicationHistory) -> TimelineID {
+        guard let lineage = state.withLock({ $0.lineage }) else { return 0 }
+        let isUnchanged = offset == history.previousEnd && history.descends(from: lineage.history)
+        return isUnchanged || lineage.history == ReplicationHistory.number(of: history.id) ? lineage.timeline : 0
+    }
+
+    func didCopy(_ position: DataPosition, in history: ReplicationHistory) {
+        guard position.timeline != 0 else { return }
+        state.withLock { state in
+            state.lineage = Lineage(timeline: position.timeline, history: ReplicationHistory.number(of: history.id))
+            state.followsOwner = position.shard != nil
+        }
+    }
+
     func didAdd(_ block: ChangeBlock) {
         state.withLock { state in
             let last = state.stretches.count - 1

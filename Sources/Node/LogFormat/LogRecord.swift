@@ -10,7 +10,7 @@ package import ApusTransactions
 
 package enum LogRecord: Sendable {
     package enum Kind: Sendable {
-        case mark, context, placement, settings, unloggedChange, move, standby, transaction, definitions
+        case mark, context, placement, settings, unloggedChange, move, standby, transaction, definitions, position
     }
 
     case mark(Mark)
@@ -25,6 +25,8 @@ package enum LogRecord: Sendable {
     case transaction(Record)
     /// The indexes of a cluster, as in nodes.conf.shared. Only the append-only file has this record.
     case definitions([UInt8])
+    /// Whose data the file has. The replication stream does not have this record.
+    case position(PositionRecord)
     /// The content is damaged, or from a newer version. Each reader decides whether it can go on without it.
     case unreadable(Kind)
 
@@ -49,6 +51,7 @@ package enum LogRecord: Sendable {
         case .standby: (try? StandbyRecord(bytes)).map { .standby($0) }
         case .transaction: (try? Record(bytes)).map { .transaction($0) }
         case .definitions: .definitions(bytes[definitionsName.utf8.count..<bytes.count].array)
+        case .position: PositionRecord(bytes).map { .position($0) }
         }
     }
 }
@@ -70,6 +73,8 @@ extension LogRecord.Kind {
             self = .standby
         } else if bytes.begins(with: LogRecord.definitionsName) {
             self = .definitions
+        } else if bytes.begins(with: PositionRecord.name) {
+            self = .position
         } else if bytes.count == LogRecord.unloggedChangeName.utf8.count,
             bytes.begins(with: LogRecord.unloggedChangeName)
         {

@@ -1,6 +1,8 @@
 // The metrics about the node's primary and its replicas.
 
+internal import ApusCluster
 internal import ApusConfiguration
+internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
 internal import ApusSystem
@@ -76,6 +78,15 @@ extension Metric {
         .exported()
         gauge("repl_backlog_histlen", in: .bytes, "The changes in the backlog.") { $0.backlogByteCount }
             .exported(as: "redis_repl_backlog_history_bytes")
+        text("data_shard", "The id of the shard whose data the node holds. It is empty if they belong to no shard.") {
+            $0.dataPosition.shard?.description ?? ""
+        }
+        text("data_timeline", "The timeline of the archive on which the data end. It is empty if none is known.") {
+            $0.dataPosition.timeline == 0 ? "" : $0.dataPosition.timeline.hexText
+        }
+        gauge("data_offset", in: .bytes, "The offset at which the data end, or 0 if the node keeps no log.") {
+            $0.dataPosition.offset
+        }
 
         family("redis_slave_info", by: ["master_host", "master_port", "read_only"], help: "1 on a replica.") {
             reading in

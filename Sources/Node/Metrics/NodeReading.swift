@@ -109,6 +109,7 @@ package final class NodeReading {
 
     private(set) lazy var replicas = node.replication.replicas
     private(set) lazy var history = node.storage.changeLog.history
+    private(set) lazy var dataPosition = node.storage.changeLog.position
     private(set) lazy var backlog = node.storage.changeLog.backlog
     private(set) lazy var endOffset = node.storage.changeLog.endOffset
     private(set) lazy var cluster: ClusterFigures? = node.cluster?.figures.withLock { $0 }

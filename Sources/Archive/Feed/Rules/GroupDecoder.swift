@@ -98,7 +98,7 @@ final class GroupDecoder {
         case .transaction(.decision(let decision)): group.decision = decision.id
         case .transaction(.forget(let id)): try visit(.forget(id))
         case .unreadable(.standby), .unreadable(.transaction): throw damage("a record of a newer version of Apus")
-        case .settings, .move, .definitions, .unreadable: break
+        case .settings, .move, .definitions, .position, .unreadable: break
         }
     }
 

@@ -20,6 +20,7 @@ extension Node {
         if let previous = core.conditions.current.slotMap { core.transactions.carryLocks(from: previous, to: map) }
         spareOfferedKeys(under: map)
         replication.caches.adopt(agreed: map.cacheDatabases)
+        replication.adoptShard(of: map)
         let previous = core.conditions.change { conditions -> SlotMap? in
             defer { conditions.slotMap = map }
             return conditions.slotMap
@@ -86,6 +87,7 @@ extension Node {
                     // Otherwise, the append-only file and the replication offset would still stand for the old keys.
                     executor.call.propagate("FLUSHALL", "ASYNC")
                     executor.worker.node.storage.changeLog.noteLocalChange()
+                    executor.worker.node.storage.changeLog.adopt(shard: nil)
                 }
             },
             to: 0

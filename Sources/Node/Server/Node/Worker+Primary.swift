@@ -22,8 +22,8 @@ extension Worker {
         }
         let former = node.storage.changeLog.history.id
         executor.withPartitions(core.partitions.all) {
-            let database = stream.isNew ? node.storage.loading.withLock { $0.streamDatabase } : nil
-            node.storage.changeLog.follow(stream.history, at: stream.offset, snapshotDatabase: database, executor)
+            let snapshot = stream.isNew ? node.storage.loading.withLock { $0 } : nil
+            node.storage.changeLog.follow(stream.history, at: stream.offset, snapshot: snapshot, executor)
             executor.maintainer.updateOccupancy()
         }
         if stream.isNew {
@@ -33,7 +33,6 @@ extension Worker {
             let openSlots = OpenSlots(text: node.storage.loading.withLock { $0.openSlots })
             node.cluster?.tell { $0.state.adopt(openSlots) }
         }
-        markReceivedPosition()
         client.database = node.storage.changeLog.selectedDatabase
         if stream.isNew || stream.history != former {
             // The replicas must synchronize again. Those of this worker are disconnected before INFO shows this node as
@@ -48,6 +47,8 @@ extension Worker {
             if stream.isNew { status.divergence.noteSnapshot() }
             if status.divergence.intactOffset == nil { status.upToDateAt = now }
         }
+        node.replication.adoptShard(of: core.conditions.current.slotMap)
+        markReceivedPosition()
         node.replication.updateRole(configuration)
         node.log.notice("MASTER <-> REPLICA sync: Finished with success")
         confirmToPrimary()

@@ -29,6 +29,7 @@ extension PrimaryLink {
             try loadAfterRemoval(snapshot, storedIn: file, lacksRoom: wanted == .besideOldData)
         }
         fallbackLoading.withLock { $0 = nil }
+        storage.adoptLoadedShard()
         if let file { snapshot.keep(file) }  // Clients need not wait for the sync.
         // After a promotion, `keep` may have replaced a newer file.
         if file == nil || !isCurrent { storage.saver.dataWereReplaced(configuration) }
@@ -190,6 +191,8 @@ extension PrimaryLink {
             replication.host.dataWereReplaced()
             storage.changeLog.forget(executor)
             storage.appendOnlyFile.beginAnew(executor)
+            // This follows the end of the old file, which keeps the old data until the new base is complete.
+            storage.changeLog.adopt(shard: nil)
         }
         replication.host.disconnectReplicas()
     }

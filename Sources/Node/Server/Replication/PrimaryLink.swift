@@ -60,7 +60,7 @@ struct PrimaryStream: Sendable {
 final class PrimaryLink: Sendable {
     let address: SocketAddress
     /// The id of the primary; nil without cluster mode.
-    private let nodeID: NodeID?
+    let nodeID: NodeID?
     let replication: Replication
     /// Whether the other node is a replica that must first become a primary (FAILOVER).
     private let asksForPromotion: Bool

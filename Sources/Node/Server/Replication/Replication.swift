@@ -295,6 +295,7 @@ package final class Replication: Sendable {
         state.withLock { $0.link }?.retryStart()
         serveReceivers(configuration, now: now)
         continueFailover(executor)
+        adoptShard(of: core.conditions.read { $0.slotMap })
         slowDownWrites(executor)
         caches.pace(self, at: now)
         if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0
@@ -374,6 +375,11 @@ package final class Replication: Sendable {
 
     func changeStatus(_ link: PrimaryLink, _ body: (inout PrimaryLinkStatus) -> Void) {
         state.withLock { if $0.link === link { body(&$0.status) } }
+    }
+
+    /// Whether this node has the data of that member, and gets its changes.
+    func isConnected(to id: NodeID) -> Bool {
+        state.withLock { $0.link?.nodeID == id && $0.status.phase == .connected }
     }
 
     /// Whether `link` is the current connection to the primary.

@@ -4,6 +4,7 @@
 // Its bytes are the stream of the replication protocol. The offset of a byte is the number of bytes before it. Blocks of
 // the log are freed when they are older than the backlog and no replica needs them.
 
+package import ApusCluster
 package import ApusCommands
 package import ApusEngine
 internal import ApusKeyspace
@@ -44,6 +45,15 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         var settingsRecord: [UInt8]?
         var unlogged = UnloggedChanges()
         var caches: DatabaseMask = []
+        /// The shard whose data the node holds.
+        var shard: ShardID?
+        /// The last one that the append-only file has.
+        var filedRecord = PositionRecord()
+        /// Whether a replica must check that record when it next knows its position.
+        var mayOweRecord = false
+
+        var timeline: UInt64 { isKept ? marker?.timeline(at: end, in: history) ?? 0 : 0 }
+        var positionRecord: PositionRecord { PositionRecord(shard: shard, timeline: timeline, history: history.id) }
 
         /// Whether anything needs the changes.
         var isNeeded: Bool { isKept || isFileOn || migrationCount > 0 }
@@ -208,13 +218,21 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     }
 
     /// Notes the present position in the append-only file. Since the last change, replicas may have got a PING.
-    func markPosition() { state.withLock { if $0.isFileOn, let position = $0.position { file.mark(position) } } }
+    func markPosition() {
+        state.withLock { state in
+            guard state.isFileOn, let position = state.position else { return }
+            filePositionRecord(endingAt: position, &state)
+            file.mark(position)
+        }
+    }
 
     /// Notes the position of a replica in the append-only file. All commands that have run must be in the log.
     package func markReceivedPosition() {
         state.withLock { state in
             guard state.isFileOn, state.followsPrimary else { return }
-            file.mark(AOFPosition(history: state.history.id, offset: state.end, database: state.database))
+            let position = AOFPosition(history: state.history.id, offset: state.end, database: state.database)
+            if state.mayOweRecord { filePositionRecord(endingAt: position, &state) }
+            file.mark(position)
         }
     }
 
@@ -280,6 +298,31 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         if old > 0 { state.blocks.removeFirst(old) }
     }
 
+    // MARK: The position of the data
+
+    /// The offset is 0 while no log is kept.
+    package var position: DataPosition {
+        state.withLock { DataPosition(shard: $0.shard, timeline: $0.timeline, offset: $0.isKept ? $0.end : 0) }
+    }
+
+    /// The data are those of this shard from now on.
+    package func adopt(shard: ShardID?) {
+        state.withLock { state in
+            (state.shard, state.mayOweRecord) = (shard, true)
+            // A record without a position would cost a replica its partial resynchronization after a restart.
+            if !state.followsPrimary || shard == nil { filePositionRecord(endingAt: state.position, &state) }
+        }
+    }
+
+    private func filePositionRecord(endingAt position: AOFPosition?, _ state: inout State) {
+        state.mayOweRecord = false
+        guard state.isFileOn, case let record = state.positionRecord, record != state.filedRecord else { return }
+        state.filedRecord = record
+        ChangeGroup.command([Array("PING".utf8), record.encoded]).withBytes {
+            file.record(Changes(bytes: $0, firstDatabase: 0, lastDatabase: 0), endingAt: position)
+        }
+    }
+
     // MARK: Marks
 
     package var marker: (any ChangeMarker)? { state.withLock { $0.marker } }
@@ -315,7 +358,12 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package func follow(record: Bytes) {
         switch LogRecord.Kind(of: record) {
         case .unloggedChange: noteLocalChange()
-        case .mark: marker?.follow(record: record)
+        case .mark:
+            let marker = state.withLock { state in
+                state.mayOweRecord = true
+                return state.marker
+            }
+            marker?.follow(record: record)
         default: break
         }
     }
@@ -328,6 +376,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         guard let marker = state.marker, marker.isDue else { return }
         append(marker.mark(at: state.end, in: state.history, database: state.database), to: &state)
         if let record = state.settingsRecord { append(ChangeGroup.command([Array("PING".utf8), record]), to: &state) }
+        filePositionRecord(endingAt: state.position, &state)
     }
 
     /// The record that a base needs; nil without an archive.
@@ -488,14 +537,16 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     /// Continues the history of a primary at `offset`. All partitions must be locked.
     ///
-    /// - Parameter snapshotDatabase: after a full resynchronization, the database selected at the time of the snapshot.
-    package func follow(_ id: String, at offset: Int64, snapshotDatabase: Int?, _ executor: Executor) {
+    /// - Parameter snapshot: after a full resynchronization, the facts of its file.
+    package func follow(_ id: String, at offset: Int64, snapshot: LoadingStatus?, _ executor: Executor) {
         state.withLock { state in
-            if snapshotDatabase != nil || state.end != offset { state.marker?.didJump(from: state.end, to: offset) }
-            if let snapshotDatabase {
+            if snapshot != nil || state.end != offset { state.marker?.didJump(from: state.end, to: offset) }
+            state.mayOweRecord = true
+            if let snapshot {
                 (state.blocks, state.history) = ([], ReplicationHistory(id: id))
-                (state.readers, state.database) = ([:], snapshotDatabase)
+                (state.readers, state.database) = ([:], snapshot.streamDatabase)
                 state.unlogged.clear()
+                if snapshot.position.offset == offset { state.marker?.didCopy(snapshot.position, in: state.history) }
             } else {
                 // Clients may have written to this replica while it connected. Their changes are then in the log where
                 // those of the primary belong.
@@ -533,6 +584,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             guard state.followsPrimary else { return }
             state.branch(to: state.history.branched(at: state.end))
             (state.followsPrimary, state.mustSelect) = (false, true)
+            if state.shard != state.filedRecord.shard { filePositionRecord(endingAt: state.position, &state) }
             guard state.unlogged.exist else { return }
             state.marker?.didLeadWithOtherData(at: state.end)
             resumeMarker(state)
@@ -547,7 +599,8 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     /// Switches the append-only file on or off. All partitions must be locked.
     package func recordToFile(_ isOn: Bool, _ executor: Executor) {
         let isNeeded = state.withLock { state in
-            state.isFileOn = isOn
+            // The file begins with a base, which has the record.
+            (state.isFileOn, state.filedRecord) = (isOn, state.positionRecord)
             return state.isNeeded
         }
         executor.record(to: isNeeded ? self : nil)

@@ -1,5 +1,6 @@
 // Lets a floor above add marks to the change log, and keep its bytes. The archive does both.
 
+package import ApusCluster
 package import ApusProtocol
 
 /// Thread: any. The log is locked during all calls but the last five.
@@ -10,10 +11,14 @@ package protocol ChangeMarker: AnyObject, Sendable {
     ///
     /// - Parameter database: the one that the log has selected.
     func mark(at offset: Int64, in history: ReplicationHistory, database: Int) -> [UInt8]
+    /// Returns the timeline on which the log ends at `offset`; 0 if none is known.
+    func timeline(at offset: Int64, in history: ReplicationHistory) -> UInt64
     /// The next bytes go into this block.
     func didAdd(_ block: ChangeBlock)
     /// The log has lost its bytes, and goes on at another offset or with other data.
     func didJump(from end: Int64, to start: Int64)
+    /// After `didJump`: the data are a full copy of a primary's, which had this position.
+    func didCopy(_ position: DataPosition, in history: ReplicationHistory)
     /// Instead of `didJump`: this replica becomes the primary at `end`, with changes that the log lacks.
     func didLeadWithOtherData(at end: Int64)
     /// The next bytes come from another primary, which may write no marks.

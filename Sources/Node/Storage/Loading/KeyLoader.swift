@@ -70,6 +70,8 @@ package final class KeyLoader {
             try place(by: PlacementRule(.spread, version: UInt32(value.text) ?? 0))
         case .fact(let name, _) where name.text == LogRecord.unloggedChangeName:
             storage.loading.withLock { $0.hasUnloggedChanges = true }
+        case .fact(let name, let value) where name.text == PositionRecord.name:
+            value.withBytes { record in storage.loading.withLock { $0.note(positionRecord: record) } }
         case .end:
             try place(by: .initial)
             storage.mayReplicateRedis.store(hasRedisHistory, ordering: .relaxed)

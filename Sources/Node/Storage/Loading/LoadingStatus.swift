@@ -1,6 +1,8 @@
 // How far the current loading is, for INFO and the log.
 
+package import ApusCluster
 package import ApusEngine
+internal import ApusLogFormat
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
@@ -20,6 +22,7 @@ package struct LoadingStatus: Sendable {
     /// The replication ID in the file, and its offset; nil if it has none.
     package var history: String?
     package var historyOffset: Int64 = 0
+    private var positionRecord = PositionRecord()
     /// The database that the replication stream had selected.
     package var streamDatabase = 0
     /// The slots that the primary is importing (`SlotMigration.fact`).
@@ -42,10 +45,21 @@ package struct LoadingStatus: Sendable {
 
     package var percent: Double { totalBytes > 0 ? min(100, Double(loadedBytes) * 100 / Double(totalBytes)) : 0 }
 
+    /// The position that the files carry.
+    package var position: DataPosition {
+        DataPosition(
+            shard: positionRecord.shard,
+            timeline: positionRecord.timeline(endingIn: history),
+            offset: historyOffset
+        )
+    }
+
     /// Notes where the data end in the replication history.
     mutating func note(_ position: AOFPosition) {
         (history, historyOffset, streamDatabase) = (position.history, position.offset, position.database)
     }
+
+    mutating func note(positionRecord bytes: Bytes) { positionRecord = PositionRecord(bytes) ?? PositionRecord() }
 
     /// Counts a key that is not stored because it has expired.
     ///

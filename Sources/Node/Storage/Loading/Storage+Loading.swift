@@ -1,6 +1,7 @@
 // Loads the data while the workers serve clients. Commands that need the data are refused until the end, unless the old
 // data stay in use.
 
+internal import ApusCluster
 internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
@@ -38,7 +39,14 @@ extension Storage {
     /// Loads the data when the server starts. Thread: `loading`.
     package func loadAtStart(_ configuration: Configuration) throws(LoadingFailure) {
         try loadManifest()
-        if configuration.isAppendOnly { try loadAppendOnlyFile(configuration) } else { try loadDump(configuration) }
+        guard !configuration.isAppendOnly else { return try loadAppendOnlyFile(configuration) }
+        try loadDump(configuration)
+        adoptLoadedShard()
+    }
+
+    /// Called when the loaded files or a full copy have replaced all data.
+    package func adoptLoadedShard() {
+        changeLog.adopt(shard: core.isClusterEnabled ? loading.withLock { $0.position.shard } : nil)
     }
 
     /// Ends a loading if the node has ended.

@@ -26,9 +26,11 @@ extension Storage {
             // Clients of a new server do not expect LOADING, even if the disk is slow.
             if Files.size(configuration.dumpPath) <= 0 { core.conditions.change { $0.loadingDelayEnd = .max } }
             try loadDump(configuration)
+            adoptLoadedShard()
             try createBase(configuration)
         } else {
             try loadParts(configuration)
+            adoptLoadedShard()
         }
         try continueLastPart(isNew: isNew)
         // The manifest names the linked file, so the old path can be removed.
@@ -236,6 +238,7 @@ extension Storage {
                     switch LogRecord.Kind(carriedBy: arguments) {
                     case .definitions: loggedDefinitions.follow(LogRecord(arguments[1]))
                     case .unloggedChange: loading.withLock { $0.hasUnloggedChanges = true }
+                    case .position: loading.withLock { $0.note(positionRecord: arguments[1]) }
                     default: break
                     }
                     position = nil

@@ -1,5 +1,6 @@
 // Encodes the keys of a node as an RDB file, or as commands that create them again.
 
+internal import ApusCluster
 package import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -36,6 +37,7 @@ struct DumpHeader: Sendable {
     let records: [[UInt8]]
     let settingsRecord: [UInt8]?
     var standbyRecord: [UInt8]?
+    var positionRecord: [UInt8]?
     fileprivate(set) var states: [(type: any FeatureState.Type, saved: SavedState)]
 
     /// - Parameter call: a call that has locked all partitions.
@@ -59,7 +61,16 @@ struct DumpHeader: Sendable {
         if storage.mayReplicateRedis.load(ordering: .relaxed) { facts.append((Self.redisHistory, "1")) }
         // After a restart, replicas can continue from here.
         let log = storage.changeLog
-        if let history = log.resumePosition.history, hasPosition, !isBase, log.hasExactEnd(for: call.executor) {
+        let history = hasPosition && log.hasExactEnd(for: call.executor) ? log.resumePosition.history : nil
+        // The offset of a base follows in the append-only file, with the present replication ID.
+        let position = log.position
+        let record = PositionRecord(
+            shard: position.shard,
+            timeline: position.timeline,
+            history: isBase ? log.history.id : history
+        )
+        if !record.isEmpty { positionRecord = record.encoded }
+        if let history, !isBase {
             facts += [
                 ("repl-stream-db", "\(log.selectedDatabase)"), ("repl-id", history),
                 ("repl-offset", "\(log.endOffset)"),
@@ -104,7 +115,7 @@ extension Storage {
         where isChosen: (Entry, _ database: Int) -> Bool
     ) {
         var header = DumpHeader(call, self, configuration.current, hasPosition: false)
-        header.standbyRecord = nil
+        (header.standbyRecord, header.positionRecord) = (nil, nil)
         if !hasDefinitions { (header.libraries, header.states) = ([], []) }
         header.compresses = header.compresses && isWorthCompressing(call, header.version)
         var writer = DumpWriter(header, output)
@@ -196,6 +207,7 @@ struct CommandsWriter<Encoder: CommandEncoder>: DataWriter {
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
         for record in header.records { record.withBytes { encoder.write(record: $0) } }
         header.standbyRecord?.withBytes { encoder.write(record: $0) }
+        header.positionRecord?.withBytes { encoder.write(record: $0) }
         for (type, saved) in header.states {
             // A feature can read what it has just saved.
             for words in (try? type.commands(creating: saved.data)) ?? [] { encoder.write(command: words) }
@@ -245,6 +257,7 @@ struct DumpWriter: DataWriter {
             output: output
         )
         header.standbyRecord?.withBytes { encoder.write(fact: StandbyRecord.name, $0) }
+        header.positionRecord?.withBytes { encoder.write(fact: PositionRecord.name, $0) }
         header.settingsRecord?.withBytes { encoder.write(fact: ReplaySettings.recordName, $0) }
         for record in header.records { record.withBytes { encoder.write(fact: Record.name, $0) } }
         for source in header.libraries { source.withBytes { encoder.write(library: $0) } }
