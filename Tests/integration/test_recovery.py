@@ -1,5 +1,6 @@
 """`apus cluster recover` brings a cluster back, and loses only the writes that it has announced."""
 
+import shutil
 import subprocess
 import time
 
@@ -182,7 +183,20 @@ def test_the_plan_names_the_transactions_that_lose_a_part(plain, archive):
         assert not is_error(plain.connect(entry).pipeline(multi("INCR {b}", "INCR {a}"))[-1])
     kill(lost)
 
-    assert "is missing in 2 committed transactions" in tool.run("recover", left, "--dry-run").stdout
+    plan = tool.run("recover", left, "--dry-run").stdout
+
+    assert "is missing in 2 committed transactions" in plan and plan.count('(with the key "{a}")') == 2
+    assert "incomplete" not in plan
+
+
+def test_the_plan_says_when_its_list_of_transactions_may_be_incomplete(plain, archive):
+    lost, stuck, left = plain.primaries
+    archive.catch_up()
+    kill(lost)
+    shutil.rmtree(stuck.folder / "archive-spool")
+    (stuck.folder / "archive-spool").touch()
+
+    assert f"may lack the last log of {stuck.host}:{stuck.port}" in tool.run("recover", left, "--dry-run").stdout
 
 
 def test_each_lost_shard_returns_to_its_own_time(start, tmp_path):

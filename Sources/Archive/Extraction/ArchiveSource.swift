@@ -64,7 +64,11 @@ package struct ArchiveSource: RecoverySource {
 
     package func transactions(of state: SourceState, open records: [Record]) throws -> LostTransactions {
         var search = TransactionSearch(in: try open(state.slots), for: state, open: records)
-        return try search.run()
+        var found = try search.run()
+        guard case let others = SlotSet(0..<slotCount).subtracting(state.slots), !others.isEmpty else { return found }
+        let times = state.logicalTime..<max(state.logicalTime, state.lossTime ?? .max)
+        if try open(others).catalog.gaps.contains(where: times.overlaps) { found.lacksLog = true }
+        return found
     }
 
     package func withBackup(of state: SourceState, _ transactions: LostTransactions, _ body: (String) throws -> Void)

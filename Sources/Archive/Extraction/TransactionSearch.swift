@@ -22,8 +22,8 @@ struct TransactionSearch {
     private var decided: Set<TransactionID> = []
     /// The number of lost participants whose intents are within the state.
     private var intentCounts: [TransactionID: Int] = [:]
-    /// A key of a participant, for the transactions whose home has changed none.
-    private var intentKeys: [TransactionID: [UInt8]] = [:]
+    /// The keys of a participant, for the transactions whose home has changed none.
+    private var intentKeys: [TransactionID: [[UInt8]]] = [:]
 
     init(in reader: ArchiveReader, for state: SourceState, open: [Record]) {
         (self.reader, self.state, found) = (reader, state, LostTransactions(of: state.slots, open: open))
@@ -42,6 +42,7 @@ struct TransactionSearch {
                 as ArchiveError where error.badObject != nil
             {
                 reader.reporter.note("Warning: \(error) The plan may not name all transactions.")
+                found.lacksLog = true
             }
         }
         var older = Decisions(in: cut, of: reader.archive)
@@ -59,17 +60,17 @@ struct TransactionSearch {
         guard let offset = try log.offsetOfFirstMark() else { return }
         var (time, open) = (Int64(0), [TransactionID: Intent]())
         // A commit has its changes and its release in one MULTI. An abort has no changes.
-        var (isInUnit, hasChanges, key) = (false, false, [UInt8]?.none)
+        var (isInUnit, hasChanges, keys) = (false, false, [[UInt8]]())
         try log.read(from: offset, until: state.lossTime ?? .max) { entry in
             switch entry {
             case .time(let marked): time = marked
             case .control(let verb, _) where verb == .multi || verb == .exec:
-                (isInUnit, hasChanges, key) = (verb == .multi, false, nil)
+                (isInUnit, hasChanges, keys) = (verb == .multi, false, [])
             case .change(let change):
                 hasChanges = isInUnit
-                if isInUnit, key == nil { key = Self.firstKey(of: change.words) }
+                if isInUnit { keys += Self.keys(of: change.words) }
             case .record(.intent(let intent)):
-                if let first = intent.keys.first { intentKeys[intent.id] = first.bytes }
+                if time > end { intentKeys[intent.id] = intent.keys.map(\.bytes) }
                 let isNew = open.updateValue(intent, forKey: intent.id) == nil
                 if isNew, time <= end, state.slots.contains(intent.participant.slot) {
                     intentCounts[intent.id, default: 0] += 1
@@ -81,17 +82,17 @@ struct TransactionSearch {
                 }
             case .record(.decision(let decision)):
                 if time <= end { decided.insert(decision.id) }
-                if !state.slots.contains(decision.homeSlot) { found.note(decision, key: key) }
+                if !state.slots.contains(decision.homeSlot) { found.note(decision, keys: keys) }
             default: break
             }
         }
     }
 
-    private static func firstKey(of words: Arguments) -> [UInt8]? {
+    private static func keys(of words: Arguments) -> [[UInt8]] {
         guard let command = CommandFamilies.standardTable.command(recordedAs: words), command.arity.allows(words.count)
-        else { return nil }
-        var key: [UInt8]?
-        command.forEachKey(in: words) { key = key ?? words[$0].array }
-        return key
+        else { return [] }
+        var keys: [[UInt8]] = []
+        command.forEachKey(in: words) { keys.append(words[$0].array) }
+        return keys
     }
 }
