@@ -174,7 +174,9 @@ let package = Package(
         floor("Library", named: "Apus", on: belowServer + ["Server", "NodeCommands"]),
         floor(
             "Admin",
-            on: belowEngine + ["CZstd", "Archive", "Coordination", "Features", "Transactions", "System", "Link"],
+            on: belowEngine + [
+                "CZstd", "Archive", "Coordination", "Features", "Transactions", "System", "Link", "LogFormat",
+            ],
             settings: small
         ),
         floor(

@@ -9,6 +9,7 @@
 
 internal import ApusCluster
 internal import ApusLink
+internal import ApusLogFormat
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
@@ -61,11 +62,11 @@ struct ChangeForwarder {
     mutating func forward(_ request: Request) throws {
         offset += request.byteCount
         let name = String(decoding: request.words.first ?? [], as: UTF8.self).uppercased()
+        let verb = name.requestBytes.withBytes { LogVerb($0) }
+        if verb == .select { database = request.number(at: 1) ?? 0 }
+        // Older versions of Redis also send their scripts to replicas.
+        guard verb == .change, name != "SCRIPT" else { return }
         switch name {
-        case "PING", "REPLCONF", "MULTI", "EXEC", "PUBLISH", "SPUBLISH", "SCRIPT", "CLUSTER": return
-        case "SELECT":
-            database = request.number(at: 1) ?? 0
-            return
         case _ where !concernsCopy(name, request): return
         case "FUNCTION":
             definitionChangeCount += 1
