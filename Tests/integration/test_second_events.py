@@ -59,6 +59,60 @@ def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path
     assert "Nothing needs to change" in cluster.run("recover").stdout
 
 
+def test_an_old_snapshot_and_a_late_time_do_not_hide_a_loss(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    cluster.store("old")
+    assert [cluster.call(node, "SAVE") for node in cluster.nodes] == ["OK"] * 3
+    cluster.store("new")
+    kill(*cluster.nodes)
+    for node in cluster.nodes:
+        shutil.rmtree(node.folder / "appendonlydir")
+        node.start()
+    wait_for(lambda: all("lost-data" in findings(cluster, node) for node in cluster.nodes), 30)
+    while_empty = f"{moment():.3f}"
+    cluster.archive.catch_up()
+
+    cluster.run("recover", "--yes", "--to", while_empty)
+
+    assert cluster.gateway("MGET", *TAGS) == [b"new"] * 3
+
+
+def test_a_loss_from_before_the_archive_does_not_keep_another_shard_down(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    cluster.store("old")
+    restart_empty(emptied := cluster.shard("{b}"))
+    wait_for(lambda: "lost-data" in findings(cluster, emptied[0]), 30)
+    for node in cluster.nodes:
+        node.stop()
+        shutil.rmtree(node.folder / "archive-spool")
+    shutil.rmtree(cluster.archive.path)
+    for node in cluster.nodes:
+        node.start()
+    cluster.store("new")
+    kill(*cluster.shard("{c}"))
+
+    assert "only a later run" in cluster.run("recover", "--yes").stdout
+
+    assert cluster.gateway("MGET", *TAGS) == [b"new"] * 3 and "lost-data" in findings(cluster, emptied[0])
+    assert "from before their loss" in cluster.run("recover", "--yes", code=1).stderr
+
+
+def test_a_node_without_its_manifest_keeps_its_log(start):
+    node = start("apus", "--appendonly", "yes", cluster=True)
+    node.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    wait_for_value("OK", lambda: node.call("SET", "key", "value"))
+    node.stop()
+    (node.folder / "dump.rdb").unlink(missing_ok=True)
+    manifest = node.folder / "appendonlydir/appendonly.aof.manifest"
+    manifest.unlink()
+
+    assert node.launch().wait() == 1 and "`file NAME seq 1 type b`" in node.log()
+
+    manifest.write_text("file appendonly.aof.1.base.rdb seq 1 type b\nfile appendonly.aof.1.incr.aof seq 1 type i\n")
+    node.start()
+    wait_for_value(b"value", lambda: node.call("GET", "key"))
+
+
 def test_a_loss_outlasts_its_cluster_and_can_be_accepted(start, tmp_path):
     cluster = Recommended(start, tmp_path, 0)
     cluster.store("old")

@@ -2,6 +2,7 @@
 
 internal import ApusArchiveRules
 internal import ApusCluster
+package import ApusConfiguration
 internal import ApusEngine
 internal import ApusStorage
 internal import ApusSystem
@@ -15,6 +16,11 @@ extension Archiver {
         /// The store has a base of this primary, and its log before this time.
         package let restorableTime: Int64?
         package let byteCount: Int
+    }
+
+    /// When an earlier process has last added to the spool, in Unix milliseconds; nil without an archive.
+    package static func timeOfSpool(_ configuration: Configuration) -> Int64? {
+        configuration.archive.url.isEmpty ? nil : Files.modificationTime(configuration.spoolPath)
     }
 
     /// Does what an operator does by creating the file `adopt`.

@@ -359,7 +359,7 @@ package final class Archiver: Sendable {
 }
 
 extension Configuration {
-    fileprivate var spoolPath: String {
+    var spoolPath: String {
         archive.spoolFolder.hasPrefix("/") ? archive.spoolFolder : "\(directory)/\(archive.spoolFolder)"
     }
 }

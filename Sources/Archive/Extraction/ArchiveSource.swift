@@ -42,7 +42,8 @@ package struct ArchiveSource: RecoverySource {
     private func state(of slots: SlotSet, until limit: Int64) throws -> (SourceState, parts: [SlotSet]) {
         let (reader, limit) = (try open(slots), limit > 0 ? limit : .max)
         var name = wanted
-        if case .latest = wanted, !reader.catalog.windows.isEmpty {
+        let isLatest = if case .latest = wanted { true } else { try reader.logicalTime(of: wanted) > limit }
+        if isLatest, !reader.catalog.windows.isEmpty {
             // A later time may be one at which the slots have stood empty.
             guard let window = reader.catalog.windows.last(where: { $0.lowerBound <= limit }) else {
                 throw reader.failure(

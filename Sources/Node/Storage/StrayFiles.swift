@@ -55,6 +55,38 @@ package struct StrayFiles {
         )
     }
 
+    /// For a node with nodes.conf. Without its manifest, it would begin a new append-only file, from its RDB file if it has one.
+    ///
+    /// - Parameter archivedAt: when the node has last added to its archive, in Unix milliseconds; nil without one.
+    package func requireLog(hasManifest: Bool, archivedAt: Int64?) throws(Failure) {
+        guard configuration.isAppendOnly, !hasManifest else { return }
+        let dumpTime = Files.modificationTime(configuration.dumpPath)
+        // A first start that was interrupted leaves a base with the keys of the RDB file.
+        let parts = logParts.filter {
+            $0.hasPrefix("\(logFolder)/\(configuration.appendFileName).")
+                && (dumpTime == nil || $0.hasSuffix(".incr.aof"))
+        }
+        guard
+            Files.size("\(configuration.directory)/\(configuration.appendFileName)") > 0
+                || !parts.contains(where: mayHaveKeys)
+        else {
+            let manifest = "\(logFolder)/\(AOFManifest.name(for: configuration.appendFileName))"
+            throw Failure(
+                text:
+                    "\(logFolder) has data, but \(manifest) is missing or empty. Write it with the line `file NAME seq 1 type b` "
+                    + "for the newest base, and `file NAME seq NUMBER type i` for each increment since then, the oldest first. "
+                    + "If a replica has taken over, or the archive has the data, you can move the folder away instead."
+            )
+        }
+        // A file that an operator has just put here is newer than the archive.
+        guard let dumpTime, let archivedAt, dumpTime < archivedAt, isBesideLog(configuration.dumpPath) else { return }
+        let folder = try setAside([configuration.dumpPath])
+        log.warning(
+            "The append-only file is missing, and the archive has newer data than the RDB file. The node has moved that "
+                + "file to \(folder), and starts without it."
+        )
+    }
+
     /// Logs the remedy for each folder that this or an earlier start has made. Returns whether there is one.
     package func reportKeptData() -> Bool {
         let folders = names(in: configuration.directory).filter { $0.hasPrefix(Self.folderPrefix) }
@@ -85,8 +117,17 @@ package struct StrayFiles {
         return names.sorted()
     }
 
-    /// Reads an RDB file or a part of the append-only file up to its first key or change. A damaged file counts, too.
-    private func mayHaveKeys(_ path: String) -> Bool {
+    /// A damaged file counts, too.
+    private func mayHaveKeys(_ path: String) -> Bool { scan(path) { _ in } }
+
+    private func isBesideLog(_ path: String) -> Bool {
+        var isFound = false
+        _ = scan(path) { isFound = isFound || $0 == DumpHeader.besideLog }
+        return isFound
+    }
+
+    /// Reads an RDB file or a part of the append-only file up to its first key or change. Returns whether it may have one.
+    private func scan(_ path: String, onFact: (_ name: String) -> Void) -> Bool {
         guard Files.size(path) > 0, !Files.isFolder(path) else { return false }
         let file = unsafe open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return true }
@@ -98,6 +139,7 @@ package struct StrayFiles {
                 guard count > 0 else { return try count < 0 || reader.finish() != .complete }
                 while let item = try reader.next() {
                     switch item {
+                    case .preamble(.fact(let name, _)): onFact(name.text)
                     case .preamble(.key): return true
                     case .command(let words) where LogVerb(words[0]) == .change: return true
                     default: continue

@@ -1,5 +1,6 @@
 // Creates the cluster's thread, and does on a worker what that thread must not do: find and delete keys, pause writes.
 
+internal import ApusArchiver
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
@@ -155,6 +156,10 @@ extension Node {
                     throw Self.damage(of: path, "it ends before its line “vars currentEpoch … lastVoteEpoch …”")
                 }
                 try strayFiles.keepUnusedLog()
+                try strayFiles.requireLog(
+                    hasManifest: storage.hasManifest,
+                    archivedAt: Archiver.timeOfSpool(configuration)
+                )
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 commitments = Commitments(state)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")

@@ -19,7 +19,7 @@ struct RecoveryKeeper {
 
     /// Must run before the node loads its files.
     init(_ state: inout ClusterState, on node: Node, _ configuration: Configuration, at now: Instant) {
-        watch = RecoveryWatch(of: state.myself.id, logicalTime: node.archiver.clock.time())
+        watch = RecoveryWatch(of: state.myself.id, logicalTime: Self.pastTime(on: node))
         // A node without persistence and without an archive is meant to restart empty.
         guard configuration.keepsEachChange || !configuration.savePoints.isEmpty,
             !state.nodes[state.myself.replicaOf ?? .myself].slots.isEmpty,
@@ -37,7 +37,7 @@ struct RecoveryKeeper {
         at now: Instant
     ) {
         if !watch.isFor(state.myself.id) {
-            watch = RecoveryWatch(of: state.myself.id, logicalTime: node.archiver.clock.time())
+            watch = RecoveryWatch(of: state.myself.id, logicalTime: Self.pastTime(on: node))
         }
         guard loweredQuorum != nil || watch.hasWork(in: state.sharedTable) else { return }
         // The quorum rises only after the record has changed, so that no restart lowers it again.
@@ -52,7 +52,7 @@ struct RecoveryKeeper {
         facts.expectsFiles = configuration.keepsEachChange || state.hadChangesBeforeRestart
         facts.configuredQuorum = configuration.configuredWriteQuorum
         facts.followerCount = node.replication.quorumCandidates.count
-        (facts.logicalTime, facts.unixMilliseconds) = (node.archiver.clock.time(), Clock.unixMilliseconds())
+        (facts.logicalTime, facts.unixMilliseconds) = (Self.pastTime(on: node), Clock.unixMilliseconds())
         let changes = watch.changes(to: state.sharedTable, facts)
         guard !changes.isEmpty else { return }
         state.record(changes, at: now)
@@ -63,6 +63,9 @@ struct RecoveryKeeper {
             )
         }
     }
+
+    /// The node may begin to serve within the present step of the clock.
+    private static func pastTime(on node: Node) -> Int64 { node.archiver.clock.time() - LogicalClock.step }
 
     private mutating func publish(_ quorum: Int?, on node: Node) {
         guard exchange(&loweredQuorum, with: quorum) != quorum else { return }

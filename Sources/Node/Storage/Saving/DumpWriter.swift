@@ -25,6 +25,9 @@ struct DumpHeader: Sendable {
     /// The AUX field for the version of a rule that spreads all databases. Unlike a record, 1.2 ignores it.
     static let placementVersion = "apus-placement-version"
 
+    /// The AUX field of an RDB file whose later changes are in an append-only file, and in the archive of a cluster.
+    static let besideLog = "apus-beside-log"
+
     let facts: [(name: String, value: String)]
     let version: RDBVersion
     fileprivate(set) var compresses: Bool
@@ -75,6 +78,11 @@ struct DumpHeader: Sendable {
                 ("repl-stream-db", "\(log.selectedDatabase)"), ("repl-id", history),
                 ("repl-offset", "\(log.endOffset)"),
             ]
+        }
+        if !isBase, hasPosition, configuration.isAppendOnly, configuration.isClusterEnabled,
+            !configuration.archive.url.isEmpty
+        {
+            facts.append((Self.besideLog, "1"))
         }
         if log.hasUnloggedChanges { facts.append((LogRecord.unloggedChangeName, "1")) }
         if !isBase { facts += storage.host.slotImports.map { (Self.slotImport, $0) } }

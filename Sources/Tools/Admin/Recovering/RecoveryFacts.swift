@@ -14,6 +14,8 @@ struct RecoveryFacts: Sendable {
     private(set) var ownLosses: [DataLoss] = []
     /// Those that a lost cluster has left in its archive.
     var inheritedLosses: [DataLoss] = []
+    /// Those that the source cannot undo, with the reason. They stay for a later run.
+    var deferredLosses: [(loss: DataLoss, reason: String)] = []
     /// Whether a primary has restarted without files, and it is still open whether its shard has lost the data.
     private(set) var hasBlankPrimary = false
     /// The nodes that have answered.
@@ -42,5 +44,10 @@ struct RecoveryFacts: Sendable {
         ownLosses.sort { ($0.logicalTime, $0.node) < ($1.logicalTime, $1.node) }
     }
 
-    var losses: [DataLoss] { inheritedLosses.filter { !ownLosses.contains($0) } + ownLosses }
+    /// Those that this run ends.
+    var losses: [DataLoss] {
+        (inheritedLosses.filter { !ownLosses.contains($0) } + ownLosses).filter { !isDeferred($0) }
+    }
+
+    func isDeferred(_ loss: DataLoss) -> Bool { deferredLosses.contains { $0.loss == loss } }
 }

@@ -70,6 +70,9 @@ extension RecoveryRun {
                 "Without an archive, the earlier transactions across shards that lose a part cannot be named."
             )
         }
+        remarks += facts.deferredLosses.map {
+            "Warning: \($0.loss.slots.summary) have lost keys at \(WallTime($0.loss.unixMilliseconds)), which only a later run can bring back. \($0.reason)"
+        }
         if !unarchivedNodes.isEmpty {
             remarks.append(
                 "The list of transactions that lose a part may be incomplete, because the archive may lack the last log of \(unarchivedNodes.names)."

@@ -200,7 +200,8 @@ struct RecoveryRun: Sendable {
         let nodes = try cluster.survey().witnesses
         let present = try RecoveryFacts(of: nodes, in: cluster)
         let restored = plan.lostSlots.subtracting(journal.partialSlots)
-        for loss in present.losses where facts.losses.contains(loss) || loss.slots.subtracting(restored).isEmpty {
+        for loss in present.losses
+        where facts.losses.contains(loss) || !facts.isDeferred(loss) && loss.slots.subtracting(restored).isEmpty {
             for node in nodes where present.nodes.contains(node.id) {
                 try cluster.connection(to: node).call("CLUSTER", "RECOVERY", "NOTE", loss.key.name)
             }

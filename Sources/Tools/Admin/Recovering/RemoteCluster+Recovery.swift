@@ -60,7 +60,7 @@ extension RemoteCluster {
             )
         }
         // An interrupted run has promised its time, unless more is lost by now.
-        let limit = gone.subtracting(begun?.slots ?? SlotSet()).isEmpty ? begun?.time ?? 0 : 0
+        let limit = !options.namesTime && gone.subtracting(begun?.slots ?? SlotSet()).isEmpty ? begun?.time ?? 0 : 0
         var states = try gone == outdated ? [] : source?.states(of: gone.subtracting(outdated), until: limit) ?? []
         states += newer.filter { $0.slots.overlaps(outdated) }
         if isNew, survey.isRefusedByArchive, let source, try source.grows(withinSeconds: 2 + archiveIntervalSeconds()) {
@@ -82,11 +82,19 @@ extension RemoteCluster {
         var lost = gone
         for loss in facts.losses {
             guard let source else { break }
-            for var state in try source.states(of: loss.slots, until: loss.logicalTime) {
-                state.lossTime = loss.logicalTime
-                states.append(state)
+            do {
+                for var state in try source.states(of: loss.slots, until: loss.logicalTime) {
+                    state.lossTime = loss.logicalTime
+                    states.append(state)
+                }
+                lost.formUnion(loss.slots)
+            } catch {
+                facts.deferredLosses.append((loss, "\(error)"))
             }
-            lost.formUnion(loss.slots)
+        }
+        // An old loss must not keep other shards down.
+        if let reason = facts.deferredLosses.first?.reason, lost.isEmpty, begun == nil, !damage.needsOperator {
+            throw AdminError(reason)
         }
         journal.partialSlots.formUnion(lost.subtracting(gone))
         let plan = RecoveryPlan(damage, lostSlots: lost, partialSlots: journal.partialSlots)
