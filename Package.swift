@@ -280,7 +280,7 @@ let package = Package(
             swiftSettings: rules
         ),
         tests(of: "LogFormat", with: "Archive", "Cluster", "Engine", "Link", "Protocol", "Transactions"),
-        tests(of: "Admin", with: "Cluster", "Coordination", "Link", "Protocol"),
+        tests(of: "Admin", with: "Cluster", "Configuration", "Coordination", "Link", "Protocol", "Transactions"),
         tests(of: "Link", with: "Cluster", "Protocol", "System"),
         tests(of: "Server", with: "NodeCommands", "Metrics", "Storage", "System", "Engine"),
     ]

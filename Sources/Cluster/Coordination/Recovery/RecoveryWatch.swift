@@ -16,7 +16,7 @@ package struct RecoveryWatch: Sendable {
         }
 
         package var role: Role
-        /// A recovery is restoring these.
+        /// A recovery restores all keys of these.
         package var recoveringSlots = SlotSet()
         /// False if the node may never have had a change that its files could lack.
         package var expectsFiles = true

@@ -42,13 +42,15 @@ struct RecoveryKeeper {
         guard loweredQuorum != nil || watch.hasWork(in: state.sharedTable) else { return }
         // The quorum rises only after the record has changed, so that no restart lowers it again.
         publish(state.sharedTable.loweredQuorum(of: state.myself.id), on: node)
-        let (conditions, slots) = (node.core.conditions.current, state.myself.slots)
+        let (journal, slots) = (RecoveryJournal(configuration.recovery) ?? RecoveryJournal(), state.myself.slots)
         var facts = RecoveryWatch.Facts(
             !state.myself.isPrimary
                 ? .replica(hasCopiedPrimary: hasCopiedPrimary())
                 : slots.isEmpty ? .spare : state.core.health == .ok ? .serving(slots) : .waiting
         )
-        (facts.recoveringSlots, facts.hasLateCopies) = (conditions.recoveringSlots, state.hasLateCopies)
+        (facts.recoveringSlots, facts.hasLateCopies) = (
+            journal.slots.subtracting(journal.partialSlots), state.hasLateCopies
+        )
         facts.expectsFiles = configuration.keepsEachChange || state.hadChangesBeforeRestart
         facts.configuredQuorum = configuration.configuredWriteQuorum
         facts.followerCount = node.replication.quorumCandidates.count

@@ -28,7 +28,7 @@ struct Damage {
 
     let survey: Survey
     let shards: [Shard]
-    let writeQuorum: Int
+    var writeQuorum: Int
 
     /// - Parameters:
     ///   - shardIDs: see `RecoveryFacts.shards`.

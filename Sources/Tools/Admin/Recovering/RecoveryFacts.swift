@@ -10,12 +10,8 @@ struct RecoveryFacts: Sendable {
     private(set) var logicalTime: Int64 = 0
     /// The id of each member's shard.
     private(set) var shards: [NodeID: String] = [:]
-    /// Those that the nodes know, the oldest first.
-    private(set) var ownLosses: [DataLoss] = []
-    /// Those that a lost cluster has left in its archive.
-    var inheritedLosses: [DataLoss] = []
-    /// Those that the source cannot undo, with the reason. They stay for a later run.
-    var deferredLosses: [(loss: DataLoss, reason: String)] = []
+    /// The oldest first.
+    private(set) var losses: [DataLoss] = []
     /// Whether a primary has restarted without files, and it is still open whether its shard has lost the data.
     private(set) var hasBlankPrimary = false
     /// The nodes that have answered.
@@ -36,18 +32,11 @@ struct RecoveryFacts: Sendable {
                 shards[id] = shard.text
             }
             if fields["blank"]?.integer == 1, !node.line.slots.isEmpty { hasBlankPrimary = true }
-            let losses = (fields["losses"]?.elements ?? []).compactMap {
+            let known = (fields["losses"]?.elements ?? []).compactMap {
                 DataLoss(name: $0[0].bytes ?? [], value: $0[1].bytes ?? [])
             }
-            ownLosses += losses.filter { !ownLosses.contains($0) }
+            losses += known.filter { !losses.contains($0) }
         }
-        ownLosses.sort { ($0.logicalTime, $0.node) < ($1.logicalTime, $1.node) }
+        losses.sort { ($0.logicalTime, $0.node) < ($1.logicalTime, $1.node) }
     }
-
-    /// Those that this run ends.
-    var losses: [DataLoss] {
-        (inheritedLosses.filter { !ownLosses.contains($0) } + ownLosses).filter { !isDeferred($0) }
-    }
-
-    func isDeferred(_ loss: DataLoss) -> Bool { deferredLosses.contains { $0.loss == loss } }
 }

@@ -39,8 +39,8 @@ extension RecoveryRun {
         if !states.isEmpty, plan.damage.survey.isRefusedByArchive {
             steps.append("Let the cluster continue its archive.")
         }
-        if states.isEmpty, !facts.losses.isEmpty {
-            steps.append("Give up the keys of \(lossSlots.summary) from before the restart of their shard.")
+        if states.isEmpty, !restore.losses.isEmpty {
+            steps.append("Give up the keys of \(restore.lossSlots.summary) from before the restart of their shard.")
         }
         return steps + [
             "Wait until the cluster serves all slots\(journal.time > 0 ? ", and its archive has them" : "")."
@@ -56,11 +56,11 @@ extension RecoveryRun {
         remarks += origins(ofLost: plan.damage.survey.uncoveredSlots).map { "Without an owner, \($0)" }
         if states.contains(where: \.precedesLoss) {
             remarks.append(
-                "A shard has served \(lossSlots.summary) without its former keys. A key that was written since then keeps "
+                "A shard has served \(restore.lossSlots.summary) without its former keys. A key that was written since then keeps "
                     + "its new value, and one that was deleted since then comes back."
             )
         }
-        if case let halves = journal.partialSlots.subtracting(lossSlots), !halves.isEmpty {
+        if case let halves = journal.partialSlots.subtracting(restore.lossSlots), !halves.isEmpty {
             remarks.append(
                 "A living node has some keys of \(halves.summary). They stay, and only the missing ones are restored."
             )
@@ -70,7 +70,7 @@ extension RecoveryRun {
                 "Without an archive, the earlier transactions across shards that lose a part cannot be named."
             )
         }
-        remarks += facts.deferredLosses.map {
+        remarks += restore.deferredLosses.map {
             "Warning: \($0.loss.slots.summary) have lost keys at \(WallTime($0.loss.unixMilliseconds)), which only a later run can bring back. \($0.reason)"
         }
         if !unarchivedNodes.isEmpty {
@@ -92,8 +92,6 @@ extension RecoveryRun {
         }
         return remarks + transactions.flatMap(\.remarks) + (definitions?.remarks ?? [])
     }
-
-    private var lossSlots: SlotSet { facts.losses.reduce(into: SlotSet()) { $0.formUnion($1.slots) } }
 
     private func origins(ofLost slots: SlotSet) -> [String] {
         guard slots.overlaps(plan.lostSlots) else { return [] }

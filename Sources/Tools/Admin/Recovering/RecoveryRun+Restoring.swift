@@ -51,7 +51,7 @@ extension RecoveryRun {
     }
 
     /// The newest state comes first. An older one, from before a loss, adds only the keys that are still missing.
-    func restore(from backups: [String], _ reporter: any Reporter) throws {
+    func restoreKeys(from backups: [String], _ reporter: any Reporter) throws {
         var access = cluster.access
         access.entersRecovery = true
         let target = RemoteCluster(entry: plan.shards[0].primary.address, access)

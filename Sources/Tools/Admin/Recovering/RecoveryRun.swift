@@ -13,21 +13,29 @@ struct RecoveryRun: Sendable {
     var cluster: RemoteCluster
     let options: RecoveryOptions
     let plan: RecoveryPlan
+    let restore: RestorePlan
     let facts: RecoveryFacts
-    let journal: RecoveryJournal
-    /// That of an interrupted run, as the plan has found it.
+    /// The journal of an interrupted run, as the plan has found it.
     let begun: RecoveryJournal?
     /// Whether new nodes stand in for a lost cluster, and no run has begun.
     let isNew: Bool
     let source: (any RecoverySource)?
-    /// None if no slot is lost, or if they go on empty.
-    let states: [SourceState]
     /// Those of each state.
     let transactions: [LostTransactions]
     /// Set if the nodes get the definitions of a lost cluster.
     let definitions: DefinitionPlan?
     /// The primaries whose last transactions the archive may lack.
     let unarchivedNodes: [Survey.Node]
+
+    var states: [SourceState] { restore.states }
+
+    var journal: RecoveryJournal {
+        var journal = RecoveryJournal()
+        (journal.slots, journal.partialSlots, journal.time) = (restore.slots, restore.partialSlots, restore.time)
+        let forgotten = (begun?.nodes ?? []).filter { plan.damage.survey[$0] == nil }
+        journal.nodes = Set(forgotten + plan.damage.dead.map(\.id)).sorted()
+        return journal
+    }
 
     /// Whether the operator has given up the keys of a new cluster.
     var keepsNoKey: Bool { isNew && options.flushes }
@@ -64,12 +72,6 @@ struct RecoveryRun: Sendable {
     }
 
     private func run(from backups: [String], after survey: Survey, _ reporter: any Reporter) throws {
-        var runner = StepRunner(
-            cluster,
-            nodes: Dictionary(survey.nodes.map { ($0.id, $0) }) { $1 },
-            steps: [],
-            reporter
-        )
         if isNew, let placement = definitions?.placement {
             for owner in survey.owners where keepsNoKey { try cluster.connection(to: owner).call("FLUSHALL") }
             try cluster.place(placement)
@@ -79,6 +81,34 @@ struct RecoveryRun: Sendable {
         )
         try publish("\(journal)")
         if let definitions { try cluster.adopt(definitions, reporter) }
+        try rebuildShards(from: survey, reporter)
+        if !plan.lostSlots.isEmpty { try restoreKeys(from: backups, reporter) }
+        if let loss = try endLosses().first {
+            throw AdminError(
+                "The shard of \(loss.slots.summary) has restarted without its data since the plan was made."
+            )
+        }
+        // A second run takes a journal without slots as proof that the data are back.
+        try publish("\(RecoveryJournal())")
+        let failure = try awaitArchive(reporter)
+        try publish("")
+        guard let failure else { return }
+        // Without restored keys, the nodes have no more to lose than before.
+        guard !states.isEmpty || begun != nil else { return reporter.note("Warning: \(failure)") }
+        reporter.expect(
+            .unfinished("The uploads go on by themselves, and `apus cluster check` shows when they have caught up.")
+        )
+        throw AdminError(failure)
+    }
+
+    /// Afterwards each slot has a primary that takes writes.
+    private func rebuildShards(from survey: Survey, _ reporter: any Reporter) throws {
+        var runner = StepRunner(
+            cluster,
+            nodes: Dictionary(survey.nodes.map { ($0.id, $0) }) { $1 },
+            steps: [],
+            reporter
+        )
         for shard in plan.shards { try promote(shard, runner) }
         for shard in plan.thinShards { try lowerQuorum(of: shard) }
         for shard in plan.shards {
@@ -105,19 +135,6 @@ struct RecoveryRun: Sendable {
         for shard in plan.shards where !shard.movedSlots.isEmpty {
             try cluster.moving(shard.movedSlots, to: "\(shard.primary.id)").run(reporter)
         }
-        if !plan.lostSlots.isEmpty { try restore(from: backups, reporter) }
-        try endLosses()
-        // A second run takes a journal without slots as proof that the data are back.
-        try publish("\(RecoveryJournal())")
-        let failure = try awaitArchive(reporter)
-        try publish("")
-        guard let failure else { return }
-        // Without restored keys, the nodes have no more to lose than before.
-        guard !states.isEmpty || begun != nil else { return reporter.note("Warning: \(failure)") }
-        reporter.expect(
-            .unfinished("The uploads go on by themselves, and `apus cluster check` shows when they have caught up.")
-        )
-        throw AdminError(failure)
     }
 
     /// A recovery does not change `min-replicas-to-write`.
@@ -140,7 +157,7 @@ struct RecoveryRun: Sendable {
         }
         let losses = try RecoveryFacts(of: survey.witnesses, in: cluster).losses
         guard try cluster.journal(in: survey) == begun, !isNew || keepsNoKey || survey.keyCount == 0,
-            losses == facts.ownLosses
+            losses == facts.losses
         else { throw change("The cluster has got keys, a loss or another recovery") }
         guard !isNew || survey.isRefusedByArchive == former.isRefusedByArchive else {
             throw change("The cluster has found out whose archive it has, or another recovery has run")
@@ -195,17 +212,20 @@ struct RecoveryRun: Sendable {
         return count
     }
 
-    /// This also ends the losses of nodes that have begun to serve during the run, with slots that it has restored.
-    private func endLosses() throws {
+    /// Also ends the loss of a node that has begun to serve during the run, if the run has restored all its slots.
+    ///
+    /// - Returns: the other losses that the plan has not known.
+    private func endLosses() throws -> [DataLoss] {
         let nodes = try cluster.survey().witnesses
         let present = try RecoveryFacts(of: nodes, in: cluster)
-        let restored = plan.lostSlots.subtracting(journal.partialSlots)
-        for loss in present.losses
-        where facts.losses.contains(loss) || !facts.isDeferred(loss) && loss.slots.subtracting(restored).isEmpty {
+        let restored = restore.slots.subtracting(restore.partialSlots)
+        let new = present.losses.filter { !facts.losses.contains($0) }
+        for loss in restore.losses + new.filter({ $0.slots.subtracting(restored).isEmpty }) {
             for node in nodes where present.nodes.contains(node.id) {
                 try cluster.connection(to: node).call("CLUSTER", "RECOVERY", "NOTE", loss.key.name)
             }
         }
+        return new.filter { !$0.slots.subtracting(restored).isEmpty }
     }
 
     /// Returns why the archive lacks the result; nil if it has it, or if the cluster has none.

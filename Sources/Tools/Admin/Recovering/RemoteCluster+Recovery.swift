@@ -28,101 +28,77 @@ package struct RecoveryOptions: Sendable {
 
 extension RemoteCluster {
     package func recovering(_ options: RecoveryOptions, _ reporter: any Reporter) throws -> Change {
-        var (damage, facts) = try settledDamage(reporter)
-        let (survey, begun) = (damage.survey, try journal(in: damage.survey))
+        let (found, facts) = try settledDamage(reporter)
+        let (survey, begun) = (found.survey, try journal(in: found.survey))
         let isNew =
-            try begun == nil && damage.dead.isEmpty && facts.losses.isEmpty && replacesLostCluster(survey, options)
-        guard begun != nil || isNew || damage.needsOperator || !facts.losses.isEmpty else {
-            return try nothingToRecover(damage, options)
+            try begun == nil && found.dead.isEmpty && facts.losses.isEmpty && replacesLostCluster(survey, options)
+        guard begun != nil || isNew || found.needsOperator || !facts.losses.isEmpty else {
+            return try nothingToRecover(found, options)
         }
-        guard begun?.slots.isEmpty != false || begun?.time != 0 || options.namesSource || options.discardsLostSlots
-        else {
-            throw AdminError("This recovery has begun with --from FOLDER or --without-data. Pass that option again.")
-        }
-        var gone = isNew ? SlotSet(0..<slotCount) : try lostSlots(damage, after: begun, facts.losses)
-        let source = try open(options, isNeeded: !gone.isEmpty || !facts.losses.isEmpty, damage)
-        if let ranks = try? source?.ranks() {
-            damage = Damage(survey, writeQuorum: damage.writeQuorum, shardIDs: facts.shards, ranks: ranks)
-        }
-        var journal = RecoveryJournal()
-        let newer = source.map { source in damage.shards.compactMap { newerState(of: $0, in: source) } } ?? []
-        let outdated = newer.reduce(into: SlotSet()) { $0.formUnion($1.slots) }.subtracting(gone)
-        gone.formUnion(outdated)
-        journal.partialSlots = damage.halfMovedSlots(among: gone)
-        journal.partialSlots.formUnion(begun?.partialSlots.intersection(gone) ?? SlotSet())
-        gone.formUnion(journal.partialSlots)
-        if case let missing = facts.losses.reduce(into: gone, { $0.formUnion($1.slots) }), !missing.isEmpty,
-            source == nil, !options.discardsLostSlots
-        {
-            throw AdminError(
-                "No node has the data of \(missing.summary), and the cluster has no archive. Name a backup with --from FOLDER, "
-                    + "or pass --without-data to go on without these keys. Nothing was changed."
-            )
-        }
-        // An interrupted run has promised its time, unless more is lost by now.
-        let limit = !options.namesTime && gone.subtracting(begun?.slots ?? SlotSet()).isEmpty ? begun?.time ?? 0 : 0
-        var states = try gone == outdated ? [] : source?.states(of: gone.subtracting(outdated), until: limit) ?? []
-        states += newer.filter { $0.slots.overlaps(outdated) }
-        if isNew, survey.isRefusedByArchive, let source, try source.grows(withinSeconds: 2 + archiveIntervalSeconds()) {
-            throw AdminError(
-                "The former cluster still writes into \(source.title), so it is not lost. Nothing was changed."
-            )
-        }
+        let gone = isNew ? SlotSet(0..<slotCount) : try lostSlots(found, after: begun, facts.losses)
+        let source = try open(
+            options,
+            for: facts.losses.reduce(into: gone) { $0.formUnion($1.slots) },
+            found,
+            after: begun
+        )
+        var damage = Damage(
+            survey,
+            writeQuorum: found.writeQuorum,
+            shardIDs: facts.shards,
+            ranks: (try? source?.ranks()) ?? [:]
+        )
+        var restore = try RestorePlan(gone: gone, damage, after: begun, keepsTime: !options.namesTime, from: source)
         let replacesCluster =
             isNew || begun?.slots.count == slotCount && (begun?.nodes.isEmpty == true || survey.isRefusedByArchive)
-        let archived = try states.max { $0.logicalTime < $1.logicalTime }.flatMap {
-            replacesCluster ? try source?.definitions(of: $0, isForeign: survey.isRefusedByArchive) : nil
-        }
+        let archived =
+            try replacesCluster ? source.flatMap { try lostDefinitions(in: $0, restore, survey, isNew: isNew) } : nil
         // The lost cluster may not have got over an earlier loss.
-        if !options.namesTime { facts.inheritedLosses = archived?.table.dataLosses ?? [] }
-        let definitions = try options.keepsConfiguration ? nil : archived.map { try self.plan(for: $0, survey) }
-        if let quorum = definitions?.settings["replica-write-quorum"].flatMap({ Int($0) }) {
-            damage = Damage(survey, writeQuorum: quorum, shardIDs: facts.shards)
-        }
-        var lost = gone
-        for loss in facts.losses {
-            guard let source else { break }
-            do {
-                for var state in try source.states(of: loss.slots, until: loss.logicalTime) {
-                    state.lossTime = loss.logicalTime
-                    states.append(state)
-                }
-                lost.formUnion(loss.slots)
-            } catch {
-                facts.deferredLosses.append((loss, "\(error)"))
-            }
-        }
-        // An old loss must not keep other shards down.
-        if let reason = facts.deferredLosses.first?.reason, lost.isEmpty, begun == nil, !damage.needsOperator {
+        let inherited = options.namesTime ? [] : archived?.table.dataLosses.filter { !facts.losses.contains($0) } ?? []
+        for loss in inherited + facts.losses { restore.add(loss, from: source) }
+        if let reason = restore.deferredLosses.first?.reason, restore.slots.isEmpty, begun == nil, !damage.needsOperator
+        {
             throw AdminError(reason)
         }
-        journal.partialSlots.formUnion(lost.subtracting(gone))
-        let plan = RecoveryPlan(damage, lostSlots: lost, partialSlots: journal.partialSlots)
+        let definitions = try options.keepsConfiguration ? nil : archived.map { try self.plan(for: $0, survey) }
+        damage.writeQuorum = definitions?.settings["replica-write-quorum"].flatMap { Int($0) } ?? damage.writeQuorum
+        let plan = RecoveryPlan(damage, lostSlots: restore.slots, partialSlots: restore.partialSlots)
         guard !plan.shards.isEmpty else { throw AdminError("No node can take the slots. Start new nodes first.") }
-        let healthy = plan.shards.filter { $0.former?.slots.subtracting(lost).isEmpty == false }
+        let healthy = plan.shards.filter { $0.former?.slots.subtracting(restore.slots).isEmpty == false }
         let open = try healthy.flatMap { try records(of: $0.primary) }
-        (journal.slots, journal.time) = (lost, states.map(\.logicalTime).max() ?? 0)
-        journal.nodes = Set((begun?.nodes ?? []).filter { survey[$0] == nil } + damage.dead.map(\.id)).sorted()
-        let unarchivedNodes = try journal.time == 0 ? [] : unarchived(among: healthy, reporter)
+        let unarchivedNodes = try restore.time == 0 ? [] : unarchived(among: healthy, reporter)
         let run = RecoveryRun(
             cluster: self,
             options: options,
             plan: plan,
+            restore: restore,
             facts: facts,
-            journal: journal,
             begun: begun,
             isNew: isNew,
             source: source,
-            states: states,
-            transactions: try states.isEmpty
-                ? [LostTransactions(of: lost, open: open)]
-                : states.compactMap { try source?.transactions(of: $0, open: open) },
+            transactions: try restore.states.isEmpty
+                ? [LostTransactions(of: restore.slots, open: open)]
+                : restore.states.compactMap { try source?.transactions(of: $0, open: open) },
             definitions: definitions,
             unarchivedNodes: unarchivedNodes
         )
         var change = Change(plan: run.steps, run.run)
         change.remarks = run.remarks
         return change
+    }
+
+    /// Returns those of the cluster that these nodes replace.
+    private func lostDefinitions(in source: any RecoverySource, _ restore: RestorePlan, _ survey: Survey, isNew: Bool)
+        throws -> ClusterDefinitions?
+    {
+        if isNew, survey.isRefusedByArchive, try source.grows(withinSeconds: 2 + archiveIntervalSeconds()) {
+            throw AdminError(
+                "The former cluster still writes into \(source.title), so it is not lost. Nothing was changed."
+            )
+        }
+        return try restore.states.max { $0.logicalTime < $1.logicalTime }.flatMap {
+            try source.definitions(of: $0, isForeign: survey.isRefusedByArchive)
+        }
     }
 
     private func nothingToRecover(_ damage: Damage, _ options: RecoveryOptions) throws -> Change {
@@ -143,11 +119,25 @@ extension RemoteCluster {
         return change
     }
 
-    /// Shards with a copy need no source, so one that cannot be opened must not stop them.
-    private func open(_ options: RecoveryOptions, isNeeded: Bool, _ damage: Damage) throws -> (any RecoverySource)? {
+    /// Returns nil if the missing slots go on empty, or if there are none and no source is at hand.
+    private func open(_ options: RecoveryOptions, for missing: SlotSet, _ damage: Damage, after begun: RecoveryJournal?)
+        throws -> (any RecoverySource)?
+    {
         guard !options.discardsLostSlots else { return nil }
-        return isNeeded
-            ? try options.openSource() : damage.shards.allSatisfy(\.hasPrimary) ? nil : try? options.openSource()
+        guard begun?.slots.isEmpty != false || begun?.time != 0 || options.namesSource else {
+            throw AdminError("This recovery has begun with --from FOLDER or --without-data. Pass that option again.")
+        }
+        var missing = missing
+        missing.formUnion(damage.halfMovedSlots(among: missing))
+        // Shards with a copy need no source, so one that cannot be opened must not stop them.
+        guard !missing.isEmpty else { return damage.shards.allSatisfy(\.hasPrimary) ? nil : try? options.openSource() }
+        guard let source = try options.openSource() else {
+            throw AdminError(
+                "No node has the data of \(missing.summary), and the cluster has no archive. Name a backup with --from FOLDER, "
+                    + "or pass --without-data to go on without these keys. Nothing was changed."
+            )
+        }
+        return source
     }
 
     /// Lets the shards that are left upload their last transactions, and returns the primaries that have not.
@@ -233,16 +223,6 @@ extension RemoteCluster {
         }
         lost.formUnion(uncovered)
         return lost
-    }
-
-    /// Returns the state of a shard in the source if that has changes which its best copy lacks.
-    private func newerState(of shard: Damage.Shard, in source: any RecoverySource) -> SourceState? {
-        guard !shard.hasPrimary, let copy = shard.copies.first.map(CopyPosition.init(of:)),
-            let states = try? source.states(of: shard.slots, until: 0), states.count == 1,
-            let position = states[0].position, let ranks = try? source.ranks(), position.isAhead(of: copy, ranks),
-            (try? source.hasChanges(in: states[0], after: copy)) == true
-        else { return nil }
-        return states[0]
     }
 
     /// Whether the cluster consists of new nodes that stand in for a lost one.
