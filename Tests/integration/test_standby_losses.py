@@ -221,8 +221,23 @@ def test_slots_that_were_taken_from_a_dead_primary_need_an_operator(start, archi
     assert other.call("CLUSTER", "FORGET", lost_id) == other.call("CLUSTER", "ADDSLOTSRANGE", 0, 8191) == "OK"
     wait_for_value("OK", lambda: other.call("SET", "{b}", 2), 30)
 
-    fails(standby, "the former one has not logged a move. If it is gone for good")
+    fails(standby, "the slots 0-8191 of the source have begun anew, because they were assigned without their keys")
     assert standby.call("GET", "{b}") == b"1" and state(standby)["copies"] == "1"
     archive.catch_up()
     tool.run("standby", standby, "--yes")
     assert catch_up(standby)["copies"] == "2" and standby.call("GET", "{b}") == b"2"
+
+
+def test_a_slot_that_was_assigned_by_hand_is_a_break_although_its_former_owner_lives(start, archive):
+    former, other = form(start, 2, *archive.options)
+    assert former.call("SET", "{b}", 1) == "OK"
+    standby = follow(start, archive)
+
+    assert other.call("CLUSTER", "SETSLOT", SLOT, "NODE", other.id) == "OK"
+    other.call("CLUSTER", "BUMPEPOCH")
+
+    fails(standby, f"the slots {SLOT} of the source have begun anew")
+    assert standby.call("GET", "{b}") == b"1"
+    archive.catch_up()
+    tool.run("standby", standby, "--yes")
+    assert catch_up(standby)["copies"] == "2" and standby.call("EXISTS", "{b}") == 0

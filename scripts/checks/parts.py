@@ -75,9 +75,13 @@ UPGRADES = [
     # This commit has the first file formats, and no autopilot.
     step("upgrade-ca323a81", "upgrade_from ca323a81 Tests/upgrade/test_upgrade.py", PYTEST),
     step("upgrade-6e390002", "upgrade_from 6e390002 Tests/upgrade -k 'test_upgrade.py or with_autopilot'", PYTEST),
-    step("upgrade-360c19c0", "upgrade_from 360c19c0 Tests/upgrade -k 'not (with_placement or with_archive)'", PYTEST),
-    step("upgrade-22fd6a3e", "upgrade_from 22fd6a3e Tests/upgrade", PYTEST),
-    step("upgrade-85f0ae46", "upgrade_from 85f0ae46 Tests/upgrade/test_with_quorum.py", PYTEST),
+    step(
+        "upgrade-360c19c0",
+        "upgrade_from 360c19c0 Tests/upgrade -k 'not (with_placement or with_archive or with_standby)'",
+        PYTEST,
+    ),
+    step("upgrade-22fd6a3e", "upgrade_from 22fd6a3e Tests/upgrade -k 'not with_standby'", PYTEST),
+    step("upgrade-85f0ae46", "upgrade_from 85f0ae46 Tests/upgrade -k 'with_quorum or with_standby'", PYTEST),
 ]
 
 COLD_SAMPLE = "test_all_types.py or test_recorded_answers.py or test_transactions.py"

@@ -1,4 +1,4 @@
-// Turns the slot maps of a node into its claims, and remembers from whom it has got its slots.
+// Turns the slot maps of a node into its claims, and remembers its donors for the readers of version 1.3.
 
 package import ApusArchive
 package import ApusCluster
@@ -8,13 +8,15 @@ package struct ClaimTracker: Sendable {
     /// The node owns these, but their data are not back yet.
     package var recoveringSlots = SlotSet()
     /// See `Note.node`.
-    package private(set) var node: UInt64 = 0
+    private var node: UInt64 = 0
     /// Why the cluster cannot have an archive.
     package private(set) var obstacle: String?
     /// Whether the last map has given the node its slots as the replica of their owner, and not by a move.
-    package private(set) var isPromoted = false
+    private var isPromoted = false
     private var wasReplica = false
     private var mapped = Claim()
+    /// Nil outside a cluster.
+    private var map: SlotMap?
     /// Whether the node has served clients or followed a primary since its start.
     private var hasRejoined = false
     private var hasServed = false
@@ -28,6 +30,15 @@ package struct ClaimTracker: Sendable {
         var claim = mapped
         claim.owned.subtract(recoveringSlots)
         return claim.isEmpty ? Claim() : claim
+    }
+
+    package func holdings(donors: Set<UInt64> = []) -> Holdings {
+        var holdings = Holdings(claim: claim, shardSlots: mapped.owned, recoveringSlots: recoveringSlots)
+        (holdings.node, holdings.donors, holdings.isPromoted) = (node, donors, isPromoted)
+        guard let map else { return holdings }
+        (holdings.isPrimary, holdings.shard, holdings.journal) = (map.isPrimary, map.shard, map.journal)
+        holdings.shardSlots = SlotSet((0..<slotCount).lazy.filter(map.isMine))
+        return holdings
     }
 
     /// Returns the nodes from which the new claim has slots.
@@ -44,7 +55,7 @@ package struct ClaimTracker: Sendable {
             hasOlderGateway
             ? "A member has a version before 1.2, which does not pass on the logical clock."
             : lacksSlots ? "No time can be restored while a slot has no owner." : nil
-        node = map.ownID?.prefix ?? 0
+        (node, self.map) = (map.ownID?.prefix ?? 0, map)
         guard isArchiving else {
             lastOwners = []
             return []

@@ -95,11 +95,10 @@ package final class Archiver: Sendable {
         // Files of version 1.3 name no timeline. If the spool does not know theirs, they belong to another archive.
         let named = storage.loading.withLock { $0.position.timeline }
         let known = position.lineages.last { named == 0 ? $0.history == history : $0.timeline == named }
-        let lineage = history.flatMap { history in known.map { Marker.Lineage(timeline: $0.timeline, history: history) }
+        let lineage = history.flatMap { history in
+            known.map { TimelineWriter.Lineage(timeline: $0.timeline, history: history) }
         }
-        // Other files may have changes that the archive has never seen.
-        let isEmpty = executor.call.keyspaces.allSatisfy { $0.totalCount == 0 }
-        marker.resume(lineage, after: lineage != nil || isEmpty ? position.own : nil)
+        marker.resume(lineage, after: position.own, hasKeys: executor.call.keyspaces.contains { $0.totalCount > 0 })
     }
 
     /// All partitions must be locked.
@@ -111,8 +110,11 @@ package final class Archiver: Sendable {
             clock.observe(position.time + LogicalClock.step)
             let marker = Marker(
                 clock,
-                owner: position.owner,
-                databaseCount: storage.core.partitions.databaseCount,
+                TimelineWriter(
+                    owner: position.owner,
+                    databaseCount: storage.core.partitions.databaseCount,
+                    parts.withLock { $0.claims.holdings() }
+                ),
                 context: { [unowned self] in
                     MarkContext(
                         database: $0,
@@ -128,7 +130,7 @@ package final class Archiver: Sendable {
             log.keep(executor)
             log.setMarker(marker)
             parts.withLock { parts in
-                marker.adopt(parts.claims, donors: [])
+                marker.adopt(parts.claims.holdings())
                 parts.marker = marker
                 spareImportedKeys(parts)
             }
@@ -196,7 +198,7 @@ package final class Archiver: Sendable {
             let former = parts.claims.claim
             parts.claims.recoveringSlots = recovering
             let donors = parts.claims.adopt(map, epoch: epoch, isArchiving: clock.isUsed)
-            parts.marker?.adopt(parts.claims, donors: donors)
+            parts.marker?.adopt(parts.claims.holdings(donors: donors))
             spareImportedKeys(parts)
             return parts.claims.claim != former && parts.marker != nil
         }
@@ -233,7 +235,7 @@ package final class Archiver: Sendable {
                 endRest()
             }
             if exchange(&parts.claims.recoveringSlots, with: recovering) != recovering {
-                parts.marker?.adopt(parts.claims, donors: [Note.outsideDonor])
+                parts.marker?.adopt(parts.claims.holdings(donors: [Note.outsideDonor]))
             }
         }
         if marker == nil, isLoaded, !storage.isLoading {

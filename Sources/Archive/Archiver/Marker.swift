@@ -1,4 +1,4 @@
-// Writes the marks of a primary, follows those that a replica gets, and keeps the log until the `Spooler` takes it.
+// Connects the change log with the `TimelineWriter`, and keeps the log until the `Spooler` takes it.
 
 internal import ApusArchive
 internal import ApusArchiveRules
@@ -35,35 +35,10 @@ struct Stretch: Sendable {
 
 /// Thread: any. Its lock is taken after that of the log.
 final class Marker: ChangeMarker {
-    /// The timeline to which the end of the log belongs.
-    struct Lineage: Equatable {
-        let timeline: TimelineID
-        /// See `Mark.history`.
-        let history: UInt64
-    }
-
     private struct State {
-        var lineage: Lineage?
-        /// Set while this node writes the timeline.
-        var origin: TimelineOrigin?
-        /// The timeline that this node has written before its restart.
-        var predecessor: (timeline: TimelineID, end: Int64)?
-        /// The timeline that it has followed before a promotion with changes that the log lacks.
-        var abandoned: (timeline: TimelineID, end: Int64)?
-        var owner: String
-        var claim = Claim()
-        /// For the next note.
-        var node: UInt64 = 0
-        var donors: Set<UInt64> = []
-        /// Whether the node was promoted, and has begun no timeline since.
-        var isPromoted = false
+        var writer: TimelineWriter
         /// By how much the clock was ahead of the last mark from the primary; nil if its primary has sent none.
         var clockLead: Int64?
-        var serial: Int64 = 0
-        /// Since when the log lacks a note.
-        var noteDueTime: Int64? = 0
-        var archivedOffset: Int64 = 0
-        var definitionsTime: Int64 = 0
         var stretches: [Stretch] = []
         var takenAt = Clock.steadyMilliseconds()
         var lastFlushTime: Int64 = 0
@@ -71,11 +46,12 @@ final class Marker: ChangeMarker {
         var isEnding = false
         /// The last `MarkContext.confirmedOffset`.
         var loggedConfirmation: Int64?
-        /// Whether the primary whose marks this node has followed owns slots.
-        var followsOwner = false
 
-        func ownTimeline(in history: ReplicationHistory) -> TimelineID? {
-            origin != nil && lineage?.history == ReplicationHistory.number(of: history.id) ? lineage?.timeline : nil
+        func ownTimeline(in history: ReplicationHistory) -> TimelineID? { writer.ownTimeline(in: history.number) }
+
+        mutating func jump(from end: Int64, to start: Int64) {
+            if let last = stretches.indices.last { stretches[last].offsets = stretches[last].offsets.lowerBound..<end }
+            stretches.append(Stretch(offsets: start..<start, continues: false))
         }
     }
 
@@ -83,7 +59,6 @@ final class Marker: ChangeMarker {
     private static let stall = (milliseconds: Int64(2000), blockCount: 1024)
 
     private let clock: LogicalClock
-    private let databaseCount: Int
     private let context: @Sendable (_ database: Int) -> MarkContext
     /// Asks the archiver to log the due note now, and not at its next tick.
     private let requestTending: @Sendable () -> Void
@@ -97,19 +72,16 @@ final class Marker: ChangeMarker {
 
     init(
         _ clock: LogicalClock,
-        owner: String,
-        databaseCount: Int,
+        _ writer: TimelineWriter,
         context: @escaping @Sendable (_ database: Int) -> MarkContext,
         requestTending: @escaping @Sendable () -> Void,
         didMark: @escaping @Sendable () -> Void,
         spool: @escaping @Sendable (ArchiveWait) -> Void,
         syncSpool: @escaping @Sendable (ArchiveWait) -> Void
     ) {
-        (self.clock, self.databaseCount, self.requestTending, self.spool) = (
-            clock, databaseCount, requestTending, spool
-        )
+        (self.clock, self.requestTending, self.spool) = (clock, requestTending, spool)
         (self.context, self.didMark, self.syncSpool) = (context, didMark, syncSpool)
-        state = Mutex(State(owner: owner))
+        state = Mutex(State(writer: writer))
     }
 
     // MARK: For the log
@@ -119,21 +91,20 @@ final class Marker: ChangeMarker {
     func mark(at offset: Int64, in history: ReplicationHistory, database: Int) -> [UInt8] {
         didMark()
         return state.withLock { state in
-            var mark = Mark(of: 0, offset: offset, time: clock.time())
-            guard !state.isEnding else { return state.ownTimeline(in: history) == nil ? [] : mark.encoded }
-            mark.timeline = state.ownTimeline(in: history) ?? begin(at: mark, in: history, &state)
-            if let origin = state.origin, state.noteDueTime.take() != nil {
-                state.serial += 1
-                mark.note = Note(serial: state.serial, time: mark.time, origin: origin, claim: state.claim)
-                mark.note?.owner = state.owner
-                mark.note?.node = state.node
-                mark.note?.donors = exchange(&state.donors, with: []).sorted()
-                mark.note?.definitionsTime = state.definitionsTime
-                mark.note?.databaseCount = databaseCount
+            let (time, isOwn) = (clock.time(), state.ownTimeline(in: history) != nil)
+            guard !state.isEnding else { return isOwn ? Mark(of: 0, offset: offset, time: time).encoded : [] }
+            if !isOwn {
+                let isOnLineage = state.writer.lineage.map { history.descends(from: $0.history) } == true
+                state.writer.begin(
+                    .random(in: 1 ... .max),
+                    at: offset,
+                    time: time,
+                    history: history.number,
+                    isOnLineage: isOnLineage
+                )
+                requestTending()
             }
-            (mark.history, mark.serial, mark.archivedOffset) = (
-                state.lineage?.history ?? 0, state.serial, state.archivedOffset
-            )
+            var mark = state.writer.mark(at: offset, time: time)
             mark.wallTime = clock.wallTime(at: mark.time)
             state.stretches[state.stretches.count - 1].marks.append((mark, true))
             markedTime.store(mark.time, ordering: .releasing)
@@ -143,39 +114,14 @@ final class Marker: ChangeMarker {
         }
     }
 
-    private func begin(at mark: Mark, in history: ReplicationHistory, _ state: inout State) -> TimelineID {
-        var origin = TimelineOrigin(offset: mark.offset, time: mark.time)
-        if let lineage = state.lineage, history.descends(from: lineage.history) { origin.parent = lineage.timeline }
-        (origin.predecessor, origin.predecessorEnd) = state.predecessor.take() ?? (origin.parent, 0)
-        if origin.predecessor == origin.parent || origin.parent == 0 {
-            origin.predecessorEnd = max(origin.predecessorEnd, origin.offset)
-        }
-        if let abandoned = state.abandoned.take() {
-            (origin.predecessor, origin.predecessorEnd) = abandoned
-            assert(origin.isPromotionWithOtherData, "the record of the unlogged changes lies before the first mark")
-        }
-        // A replica that has lost track of the log would look like the target of a move.
-        if exchange(&state.isPromoted, with: false), origin.parent == 0 { state.donors.insert(Note.outsideDonor) }
-        let timeline = TimelineID.random(in: 1 ... .max)
-        state.lineage = Lineage(timeline: timeline, history: ReplicationHistory.number(of: history.id))
-        (state.origin, state.serial, state.archivedOffset, state.noteDueTime) = (origin, 0, 0, 0)
-        state.definitionsTime = 0
-        requestTending()
-        return timeline
-    }
-
     func timeline(at offset: Int64, in history: ReplicationHistory) -> TimelineID {
-        guard let lineage = state.withLock({ $0.lineage }) else { return 0 }
+        guard let lineage = state.withLock({ $0.writer.lineage }) else { return 0 }
         let isUnchanged = offset == history.previousEnd && history.descends(from: lineage.history)
-        return isUnchanged || lineage.history == ReplicationHistory.number(of: history.id) ? lineage.timeline : 0
+        return isUnchanged || lineage.history == history.number ? lineage.timeline : 0
     }
 
     func didCopy(_ position: DataPosition, in history: ReplicationHistory) {
-        guard position.timeline != 0 else { return }
-        state.withLock { state in
-            state.lineage = Lineage(timeline: position.timeline, history: ReplicationHistory.number(of: history.id))
-            state.followsOwner = position.shard != nil
-        }
+        state.withLock { $0.writer.follow(position, history: history.number) }
     }
 
     func didAdd(_ block: ChangeBlock) {
@@ -192,18 +138,16 @@ final class Marker: ChangeMarker {
 
     func didJump(from end: Int64, to start: Int64) {
         state.withLock { state in
-            if let last = state.stretches.indices.last {
-                state.stretches[last].offsets = state.stretches[last].offsets.lowerBound..<end
-            }
-            state.stretches.append(Stretch(offsets: start..<start, continues: false))
-            (state.lineage, state.origin, state.predecessor, state.abandoned) = (nil, nil, nil, nil)
+            state.jump(from: end, to: start)
+            state.writer.part(for: .otherData)
         }
     }
 
-    func didLeadWithOtherData(at end: Int64) {
-        let followed = state.withLock { $0.lineage?.timeline }
-        didJump(from: end, to: end)
-        state.withLock { $0.abandoned = followed.map { ($0, end) } }
+    func didChangeOutsideLog(at end: Int64, isPromotion: Bool) {
+        state.withLock { state in
+            state.jump(from: end, to: end)
+            state.writer.changeOutsideLog(at: end, isPromotion: isPromotion)
+        }
     }
 
     func didBranch(at offset: Int64) {
@@ -218,13 +162,7 @@ final class Marker: ChangeMarker {
     }
 
     func didRename(_ former: ReplicationHistory, to history: ReplicationHistory) {
-        state.withLock { state in
-            guard let lineage = state.lineage, lineage.history == ReplicationHistory.number(of: former.id) else {
-                return
-            }
-            state.lineage = Lineage(timeline: lineage.timeline, history: ReplicationHistory.number(of: history.id))
-            if state.origin != nil { requireNote(&state) }
-        }
+        state.withLock { if $0.writer.rename(history: former.number, to: history.number) { requireNote(&$0) } }
     }
 
     /// A new replica needs a note, and cannot upload for its primary what came before it.
@@ -243,14 +181,8 @@ final class Marker: ChangeMarker {
         clock.observe(mark.time)
         markedTime.store(0, ordering: .releasing)
         state.withLock { state in
-            // After DEBUG CHANGE-REPL-ID on its primary, a replica keeps the former ID until its next full copy.
-            if state.lineage?.timeline != mark.timeline {
-                state.lineage = mark.timeline == 0 ? nil : Lineage(timeline: mark.timeline, history: mark.history)
-            }
-            (state.origin, state.predecessor, state.abandoned) = (nil, nil, nil)
-            state.owner = mark.note?.owner ?? state.owner
+            state.writer.follow(mark)
             state.clockLead = clock.time() - mark.time
-            if let note = mark.note { state.followsOwner = !note.claim.owned.isEmpty }
             state.stretches[state.stretches.count - 1].marks.append((mark, false))
         }
     }
@@ -271,36 +203,32 @@ final class Marker: ChangeMarker {
 
     // MARK: For the archiver
 
-    var owner: String { state.withLock { $0.owner } }
+    var owner: String { state.withLock { $0.writer.owner } }
 
     /// The timeline that this replica gets from its primary.
     var followedTimeline: (id: TimelineID, clockLead: Int64)? {
-        state.withLock { state in state.lineage.flatMap { lineage in state.clockLead.map { (lineage.timeline, $0) } } }
+        state.withLock { state in
+            state.writer.lineage.flatMap { lineage in state.clockLead.map { (lineage.timeline, $0) } }
+        }
     }
 
     /// The next mark of this primary begins a timeline without ancestors.
     func restart() {
         state.withLock { state in
-            guard state.origin != nil else { return }
-            (state.lineage, state.origin) = (nil, nil)
+            guard state.writer.origin != nil else { return }
+            state.writer.part(for: .adopted)
             requireNote(&state)
         }
     }
 
-    /// Called on a primary without slots. If it was the replica of a shard with slots, it is not its successor.
-    func leaveShard() {
-        state.withLock { state in
-            guard exchange(&state.followsOwner, with: false), state.origin == nil else { return }
-            (state.lineage, state.abandoned) = (nil, nil)
-        }
-    }
+    func leaveShard() { state.withLock { $0.writer.leaveShard() } }
 
     /// The offset up to which the log calls its changes confirmed; nil if all count.
     var loggedConfirmation: Int64? { state.withLock { $0.loggedConfirmation } }
 
     /// Continues after a restart.
-    func resume(_ lineage: Lineage?, after predecessor: (timeline: TimelineID, end: Int64)?) {
-        state.withLock { ($0.lineage, $0.predecessor) = (lineage, predecessor) }
+    func resume(_ lineage: TimelineWriter.Lineage?, after own: (timeline: TimelineID, end: Int64)?, hasKeys: Bool) {
+        state.withLock { $0.writer.resume(lineage, after: own, hasKeys: hasKeys) }
     }
 
     /// The next mark tells the replicas that no more will come.
@@ -312,31 +240,24 @@ final class Marker: ChangeMarker {
     }
 
     /// The claim is in the log before the next change.
-    func adopt(_ claims: ClaimTracker, donors: Set<UInt64>) {
-        state.withLock { state in
-            state.node = claims.node
-            state.isPromoted = (state.isPromoted || claims.isPromoted) && !claims.claim.isEmpty
-            state.donors.formUnion(donors)
-            if exchange(&state.claim, with: claims.claim) != claims.claim { requireNote(&state) }
-        }
-    }
+    func adopt(_ holdings: Holdings) { state.withLock { if $0.writer.adopt(holdings) { requireNote(&$0) } } }
 
     func noteDefinitions(at time: Int64) {
         state.withLock { state in
-            state.definitionsTime = time
+            state.writer.noteDefinitions(at: time)
             requireNote(&state)
         }
     }
 
     func noteArchived(_ timeline: TimelineID, upTo offset: Int64) {
-        state.withLock { if $0.lineage?.timeline == timeline { $0.archivedOffset = max($0.archivedOffset, offset) } }
+        state.withLock { $0.writer.noteArchived(timeline, upTo: offset) }
     }
 
     /// Returns nil unless this node writes the timeline of the log.
     func ownTimeline(in history: ReplicationHistory) -> (id: TimelineID, origin: TimelineOrigin, needsNote: Bool)? {
         state.withLock { state in
-            guard let id = state.ownTimeline(in: history), let origin = state.origin else { return nil }
-            return (id, origin, state.noteDueTime != nil)
+            guard let id = state.ownTimeline(in: history), let origin = state.writer.origin else { return nil }
+            return (id, origin, state.writer.noteDueTime != nil)
         }
     }
 
@@ -356,15 +277,19 @@ final class Marker: ChangeMarker {
                 marks: last.marks.filter { $0.mark.offset >= end }
             )
             state.takenAt = Clock.steadyMilliseconds()
-            let time = state.ownTimeline(in: history) == nil ? nil : state.noteDueTime ?? clock.time()
+            let time = state.ownTimeline(in: history) == nil ? nil : state.writer.noteDueTime ?? clock.time()
             return (exchange(&state.stretches, with: [next]) + [last], time, exchange(&state.wantsUpload, with: false))
         }
     }
 
     private func requireNote(_ state: inout State) {
-        state.noteDueTime = state.noteDueTime ?? clock.time()
+        state.writer.requireNote(at: clock.time())
         markedTime.store(0, ordering: .releasing)
     }
+}
+
+extension ReplicationHistory {
+    fileprivate var number: UInt64 { Self.number(of: id) }
 }
 
 extension LogicalClock {

@@ -173,11 +173,14 @@ struct Spooler {
             if isOwn { spool.releaseHeld() }
             segment = Segment(timeline: mark.timeline, isOwn: isOwn, offsets: mark.offset..<mark.offset)
         }
-        let lineage = Marker.Lineage(timeline: mark.timeline, history: mark.history)
+        let lineage = TimelineWriter.Lineage(timeline: mark.timeline, history: mark.history)
         if isNew || position.lineages.last != lineage {
             position.add(lineage)
             hasNewLineage = true
         }
+        if !isOwn, mark.archivedOffset > 0 { position.uploadedByPrimary = mark.timeline }
+        // After a reset, the node is no successor, and may belong to a cluster with another archive.
+        if isOwn, isNew, mark.note?.provenance?.beginning.position == nil { position.uploadedByPrimary = nil }
         advance(to: mark.time, wallTime: mark.wallTime)
         segment?.serial = mark.serial
         if let note = mark.note { segment?.notes.append(note) }

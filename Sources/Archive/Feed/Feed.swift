@@ -35,14 +35,18 @@ package final class Feed {
     /// The last time between two uploads of a shard.
     package private(set) var intervalMilliseconds: Int64 = 1000
     private let options: Options
-    private var lineage = Lineage()
+    private var ownership: Ownership
+    /// The primary of each timeline has run at least until then.
+    private var lastTimes: [TimelineID: Int64]
     private var logs: [ShardLog] = []
     private var horizon: Horizon?
     private var obstacle = StepBuilder.Obstacle.horizon
     private var rollbacks: [FeedStep.Rollback] = []
     private var newcomer: ShardHistory.Entry?
     /// The shards whose slots go on without their log, in the order of time.
-    private var replacements: [(log: ShardLog, note: Note)] = []
+    private var replacements: [(log: ShardLog, end: Ownership.Replacement)] = []
+    /// The next slots that were assigned by hand, or recovered.
+    private var reassignment: Ownership.Replacement?
     /// Where the search for the next object of a silent shard goes on.
     private var searchTime: Int64?
     /// Whether an error has left the logs in an unknown state.
@@ -56,17 +60,14 @@ package final class Feed {
     package init(_ archive: Archive, _ catalog: Catalog, at cursor: FeedCursor, _ options: Options) throws {
         guard cursor.archiveID == archive.id else { throw ArchiveError("The cursor belongs to another archive.") }
         (self.archive, self.cursor, self.options) = (archive, cursor, options)
-        lineage.takeovers = try archive.takeovers()
-        for timeline in catalog.timelines.values {
-            for note in timeline.notes { lineage.add(note, of: timeline.id) }
-            lineage.noteLife(of: timeline.id, until: timeline.lastTime)
-        }
+        ownership = Ownership(catalog.timelines.mapValues(\.notes), try archive.takeovers())
+        lastTimes = catalog.timelines.mapValues(\.lastTime)
     }
 
     /// Whether the source runs in cluster mode.
     package var isOfCluster: Bool {
         cursor.positions.count > 1
-            || cursor.positions.contains { lineage.history(through: $0.next.timeline).lastClaim?.node ?? 0 != 0 }
+            || cursor.positions.contains { ownership.history(through: $0.next.timeline).lastClaim?.node ?? 0 != 0 }
     }
 
     /// The time to wait at the end before the next `fetch`, which costs a request.
@@ -86,12 +87,12 @@ package final class Feed {
     }
 
     /// Whether the log that the feed waits for may never go on. A move whose source is slow looks the same.
-    package var awaitsFormerOwner: Bool { wantedLog.map { lineage.hasLaterOwner(than: $0.history) } == true }
+    package var awaitsFormerOwner: Bool { wantedLog.map { ownership.hasLaterOwner(than: $0.history) } == true }
 
     /// Whether a failover has taken back a part of the log before the cursor.
     package var isOnLostBranch: Bool {
         cursor.positions.contains {
-            lineage.fork(of: $0.next, from: lineage.history(through: $0.next.timeline)).offset < $0.next.offset
+            ownership.fork(of: $0.next, from: ownership.history(through: $0.next.timeline)).offset < $0.next.offset
         }
     }
 
@@ -177,18 +178,20 @@ package final class Feed {
 
     /// Throws if the log that the next step needs will not come.
     private func requireWayOn() throws {
-        for (log, note) in replacements where log === wantedLog || horizon?.time ?? 0 >= min(note.time, log.readTime) {
-            let (time, isUnlogged) = (note.time, log.hasUnloggedChange || note.origin.isPromotionWithOtherData)
-            let slots = log.history.lastClaim?.claim.owned
-            guard isUnlogged else { throw Self.loss(of: slots, at: time, moment(time, log)) }
+        if let reassignment, horizon?.time ?? 0 >= reassignment.time, let log = logs.first {
+            throw Self.loss(reassignment, at: moment(reassignment.time, log))
+        }
+        for (log, end) in replacements where log === wantedLog || horizon?.time ?? 0 >= min(end.time, log.readTime) {
+            guard end.cause.keepsData || log.hasUnloggedChange else { throw Self.loss(end, at: moment(end.time, log)) }
             throw FeedBreak(
                 kind: .unloggedChange,
-                time: time,
+                time: end.time,
                 description:
-                    "At \(moment(time, log)), the slots \(Self.text(of: slots)) of the source have got a change that is not in the log."
+                    "At \(moment(end.time, log)), the slots \(Self.text(of: end.slots)) of the source have got a change that is not in the log."
             )
         }
-        guard let log = wantedLog, log.hasHole || log.history.entries.isEmpty || lineage.origin(of: log.timeline) == nil
+        guard let log = wantedLog,
+            log.hasHole || log.history.entries.isEmpty || ownership.origin(of: log.timeline) == nil
         else { return }
         // The list of a folder may miss a file that is older than one that it has.
         _ = try list(from: log.readTime, for: [log])
@@ -209,16 +212,19 @@ package final class Feed {
 
     /// Throws if a copy of a later time would lack data that the source had at the cursor.
     package func requireNoLoss(through time: Int64, in catalog: Catalog) throws {
-        guard let (slots, note) = lineage.firstLoss(after: cursor.time, through: time) else { return }
-        throw Self.loss(of: slots, at: note.time, WallTime(catalog.wallTime(at: note.time)))
+        guard let loss = ownership.firstLoss(after: cursor.time, through: time) else { return }
+        throw Self.loss(loss, at: WallTime(catalog.wallTime(at: loss.time)))
     }
 
-    private static func loss(of slots: SlotSet?, at time: Int64, _ moment: WallTime) -> FeedBreak {
-        FeedBreak(
+    private static func loss(_ loss: Ownership.Replacement, at moment: WallTime) -> FeedBreak {
+        let reason =
+            loss.cause == .assigned
+            ? "because they were assigned without their keys, by hand or for a recovery"
+            : "as after a restart without data or a recovery"
+        return FeedBreak(
             kind: .replacedData,
-            time: time,
-            description:
-                "At \(moment), the slots \(text(of: slots)) of the source have begun anew, as after a restart without data or a recovery."
+            time: loss.time,
+            description: "At \(moment), the slots \(text(of: loss.slots)) of the source have begun anew, \(reason)."
         )
     }
 
@@ -237,7 +243,7 @@ package final class Feed {
         if exchange(&mustRewind, with: true) { rewind() }
         var hasListedAll = false
         if wantedLog?.nextObjects().isEmpty != false { hasListedAll = try listForWantedLog() }
-        newcomer = lineage.firstNewcomer(besides: logs.map(\.history), after: cursor.time)
+        newcomer = firstNewcomer
         let (before, isNew) = (logs.map(\.timeline), try admitNewcomer())
         do { try readObjects() } catch is GroupDecoder.UnknownDatabase {
             guard cursor.positions.contains(where: { $0.database == nil }) else {
@@ -252,9 +258,10 @@ package final class Feed {
             }
             return
         }
-        var horizon = Horizon(of: logs, lineage, after: cursor.time)
+        var horizon = Horizon(of: logs, ownership, after: cursor.time)
         if let newcomer { horizon.limit(to: newcomer.note.time, for: newcomer.note.claim.slots) }
-        for (log, note) in replacements { horizon.limit(to: min(note.time, log.readTime), for: horizon.slots) }
+        for (log, end) in replacements { horizon.limit(to: min(end.time, log.readTime), for: horizon.slots) }
+        if let reassignment { horizon.limit(to: reassignment.time, for: reassignment.slots) }
         (self.horizon, mustRewind) = (horizon, false)
         isAtEnd = hasListedAll && !isNew && before == logs.map(\.timeline) && wantedLog?.nextObjects().isEmpty != false
     }
@@ -269,9 +276,9 @@ package final class Feed {
     private func rewind() {
         (rollbacks, obstacle, searchTime) = ([], .horizon, nil)
         logs = cursor.positions.map { former in
-            var (position, history) = (former, lineage.history(through: former.next.timeline))
+            var (position, history) = (former, ownership.history(through: former.next.timeline))
             (position.next, position.reach) = (
-                lineage.fork(of: former.next, from: history), lineage.fork(of: former.reach, from: history)
+                ownership.fork(of: former.next, from: history), ownership.fork(of: former.reach, from: history)
             )
             if position.reach.offset < former.reach.offset, let claim = history.lastClaim {
                 let slots = history.entry(at: cursor.time)?.note.claim.slots
@@ -293,9 +300,9 @@ package final class Feed {
 
     /// Returns false if a shard has another history now, so that the feed was rewound.
     private func adoptNotes() -> Bool {
-        lineage.prune(before: cursor.time)
+        ownership.prune(before: cursor.time - Ownership.lateMilliseconds)
         for log in logs {
-            let former = exchange(&log.history, with: lineage.history(through: log.timeline))
+            let former = exchange(&log.history, with: ownership.history(through: log.timeline))
             guard former.timelines == log.history.timelines else {
                 rewind()
                 return false
@@ -306,15 +313,21 @@ package final class Feed {
     }
 
     private func surveyShards() {
-        newcomer = lineage.firstNewcomer(besides: logs.map(\.history), after: cursor.time)
-        replacements = logs.compactMap { log in lineage.replacement(of: log.history).map { (log, $0) } }.sorted {
+        (newcomer, reassignment) = (firstNewcomer, ownership.firstReassignment(after: cursor.time))
+        replacements = logs.compactMap { log in ownership.replacement(of: log.history).map { (log, $0) } }.sorted {
             $0.1.time < $1.1.time
         }
     }
 
+    private var firstNewcomer: ShardHistory.Entry? {
+        let running = ownership.notes.filter { max(lastTimes[$0] ?? 0, $1.last?.time ?? 0) > cursor.time }.map(\.key)
+        return ownership.firstNewcomer(among: running, besides: logs.map(\.history), after: cursor.time)
+    }
+
     /// Begins to read a shard that has got its first slots.
     private func admitNewcomer() throws -> Bool {
-        guard let entry = newcomer, case let note = entry.note, note.time < replacements.first?.note.time ?? .max,
+        guard let entry = newcomer, case let note = entry.note, note.time < replacements.first?.end.time ?? .max,
+            note.time < reassignment?.time ?? .max,
             let mark = try archive.search(
                 entry.timeline,
                 during: note.time...Int64.max,
@@ -323,7 +336,7 @@ package final class Feed {
             ).mark
         else { return false }
         let position = FeedCursor.Position(at: LogPoint(timeline: entry.timeline, offset: mark.offset))
-        logs.append(ShardLog(at: position, time: note.time, lineage.history(through: entry.timeline), options))
+        logs.append(ShardLog(at: position, time: note.time, ownership.history(through: entry.timeline), options))
         surveyShards()
         return true
     }
@@ -352,8 +365,8 @@ package final class Feed {
                 end = name.time
                 return false
             }
-            lacksNotes = lacksNotes || serial > lineage.lastSerial(of: name.timeline)
-            lineage.noteLife(of: name.timeline, until: name.time)
+            lacksNotes = lacksNotes || serial > ownership.lastSerial(of: name.timeline)
+            lastTimes[name.timeline] = max(lastTimes[name.timeline] ?? 0, name.time)
             for log in logs { log.add(listed: name) }
             return true
         }
@@ -362,21 +375,19 @@ package final class Feed {
 
     /// Returns whether there are new ones.
     private func readNotes() throws -> Bool {
-        var (names, next) = ([ObjectName](), lineage)
+        var (names, notes) = ([ObjectName](), [(note: Note, timeline: TimelineID)]())
         try archive.list("notes", from: max(0, cursor.time - Self.noteMilliseconds)) { name in
-            if case .notes(let serial) = name.kind, serial > lineage.lastSerial(of: name.timeline) {
+            if case .notes(let serial) = name.kind, serial > ownership.lastSerial(of: name.timeline) {
                 names.append(name)
             }
             return true
         }
-        if names.contains(where: { lineage.origin(of: $0.timeline) == nil }) {
-            next.takeovers = try archive.takeovers()
-        }
+        let takeovers = names.contains { ownership.origin(of: $0.timeline) == nil } ? try archive.takeovers() : nil
         try archive.fetch(names) { name, content in
-            for note in try content.get().withBytes(Note.all(in:)) { next.add(note, of: name.timeline) }
+            notes += try content.get().withBytes(Note.all(in:)).map { ($0, name.timeline) }
             return true
         }
-        lineage = next
+        ownership.add(notes, takeovers)
         return !names.isEmpty
     }
 
@@ -384,11 +395,11 @@ package final class Feed {
         let wanted = wantedLog
         var due = logs.filter { $0 === wanted || $0.bufferedByteCount < options.bufferByteLimit / 4 }
             .flatMap { log in log.nextObjects().map { (log: log, name: $0) } }[...]
-        var hasNotes = false
+        var notes: [(note: Note, timeline: TimelineID)] = []
         func read(_ content: Bytes?) throws {
             let (log, name) = due.removeFirst()
             if log.skew != nil, name.time > log.readTime { intervalMilliseconds = name.time - log.readTime }
-            for note in try log.read(name, content) where lineage.add(note, of: name.timeline) { hasNotes = true }
+            notes += try log.read(name, content).map { ($0, name.timeline) }
         }
         // The name of an object without bytes says all.
         func skipEmpty() throws { while due.first?.name.range?.isEmpty == true { try read(nil) } }
@@ -398,6 +409,6 @@ package final class Feed {
             try skipEmpty()
             return true
         }
-        if hasNotes { _ = adoptNotes() }
+        if ownership.add(notes) { _ = adoptNotes() }
     }
 }

@@ -32,7 +32,7 @@ package struct Catalog: Sendable {
     package let timelines: [TimelineID: ArchivedTimeline]
     /// A cut needs only these.
     let slots: SlotSet
-    let transfers: SlotTransfers
+    package let ownership: Ownership
     private(set) var coverages: [Coverage] = []
     /// The logical times that have a `Cut`, in ascending order.
     private(set) var cutTimes: [Range<Int64>] = []
@@ -52,7 +52,7 @@ package struct Catalog: Sendable {
                 return (timeline.id, timeline)
             }
         )
-        transfers = SlotTransfers(timelines)
+        ownership = Ownership(timelines.mapValues(\.notes), takeovers)
         coverages = timelines.values.sorted { $0.id < $1.id }.flatMap(coverages)
         let changes = timelines.values.flatMap { timeline in
             timeline.notes.indices.flatMap {
@@ -75,9 +75,7 @@ package struct Catalog: Sendable {
 
     /// The times at which a primary has gone on without its data, as after a restart without persistence.
     package var emptyRestarts: [Int64] {
-        timelines.values.filter { $0.origin?.parent == 0 && $0.origin?.predecessor != 0 }
-            .filter { $0.origin?.isPromotionWithOtherData == false }
-            .compactMap { $0.notes.first { !$0.claim.isEmpty }?.origin.time }
+        Set(ownership.breaks.filter { $0.cause == .began(.empty) }.map(\.note.origin.time))
             .filter { time in cutTimes.first?.lowerBound ?? .max < time }.sorted()
     }
 

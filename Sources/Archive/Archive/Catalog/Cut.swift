@@ -100,7 +100,7 @@ extension Catalog {
         let offer = timeline.notes.last { $0.time <= time && !$0.claim.offered.isEmpty } ?? source.note
         return [(offer.claim.offered, offer.time), (source.note.claim.migrating, time)].contains { moving, start in
             moving.overlaps(slots)
-                && !transfers.staysAmong(
+                && !ownership.staysAmong(
                     holders.map(\.coverage.timeline),
                     moving.intersection(slots),
                     from: timeline.id,

@@ -1,8 +1,8 @@
 // Says which slots a timeline has, and where it comes from.
 //
-//     note …   2^62   (node, donors) …
+//     note …   2^62   (node, donors) …   provenance …
 //
-// Version 1.2 writes only the notes, and stops reading at the separator.
+// Version 1.2 writes only the notes, and stops reading at the separator. Version 1.3 stops after the donors.
 
 package import ApusCluster
 package import ApusProtocol
@@ -37,15 +37,10 @@ package struct TimelineOrigin: Equatable, Sendable {
     package var predecessorEnd: Int64 = 0
 
     package init(offset: Int64, time: Int64) { (self.offset, self.time) = (offset, time) }
-
-    /// Whether a replica has taken over with the log of the predecessor, and with changes that this log lacks.
-    package var isPromotionWithOtherData: Bool { parent == 0 && predecessor != 0 && offset > predecessorEnd }
 }
 
 /// Describes a timeline from `time` on. Each note is complete, so that the older ones can be deleted.
 package struct Note: Equatable, Sendable {
-    /// Among the `donors` if the keys of the slots continue no log, as after a recovery.
-    package static let outsideDonor = UInt64.max
     private static let separator: UInt64 = 1 << 62
 
     package let serial: Int64
@@ -61,6 +56,8 @@ package struct Note: Equatable, Sendable {
     package var node: UInt64 = 0
     /// The nodes from which it has got slots since the note before; empty if they are unknown.
     package var donors: [UInt64] = []
+    /// Nil in a note of version 1.2 or 1.3. It takes the place of `node` and `donors`, which only `LegacyNotes` reads.
+    package var provenance: Provenance?
 
     package init(serial: Int64, time: Int64, origin: TimelineOrigin, claim: Claim) {
         (self.serial, self.time, self.origin, self.claim) = (serial, time, origin, claim)
@@ -94,8 +91,14 @@ package struct Note: Equatable, Sendable {
             notes.append(note)
         }
         for index in notes.indices {
-            guard let node = try? reader.varint(), let donors = try? reader.list({ try $0.varint() }) else { break }
+            guard let node = try? reader.varint(), let donors = try? reader.list({ try $0.varint() }) else {
+                return notes
+            }
             (notes[index].node, notes[index].donors) = (node, donors)
+        }
+        for index in notes.indices {
+            guard let bytes = try? reader.string() else { break }
+            notes[index].provenance = try? Provenance(bytes)
         }
         return notes
     }
@@ -107,6 +110,7 @@ package struct Note: Equatable, Sendable {
             writer.varint(note.node)
             writer.list(note.donors) { $0.varint($1) }
         }
+        for note in notes { writer.string(note.provenance?.encoded ?? []) }
         return writer.bytes
     }
 
@@ -116,10 +120,7 @@ package struct Note: Equatable, Sendable {
             writer.varint(UInt64(clamping: number))
         }
         for number in [origin.parent, origin.predecessor, claim.epoch] { writer.varint(number) }
-        for ranges in [claim.owned, claim.offered, claim.migrating, claim.importing].map(\.ranges) {
-            writer.number(ranges.count)
-            for number in ranges.flatMap({ [$0.lowerBound, $0.count] }) { writer.number(number) }
-        }
+        for slots in [claim.owned, claim.offered, claim.migrating, claim.importing] { writer.slots(slots) }
         writer.varint(UInt64(clamping: definitionsTime))
         writer.number(databaseCount)
         writer.text(owner)

@@ -34,6 +34,10 @@ extension WireReader {
 extension WireWriter {
     package mutating func placement(_ rule: PlacementRule) { string(rule == .initial ? [] : rule.encoded) }
 
+    mutating func slots(_ slots: SlotSet) {
+        list(slots.ranges) { writer, range in for number in [range.lowerBound, range.count] { writer.number(number) } }
+    }
+
     /// Writes times or offsets.
     package mutating func numbers(_ numbers: Int64...) { for number in numbers { varint(UInt64(clamping: number)) } }
 

@@ -10,13 +10,15 @@ struct Horizon {
     private(set) var slots = SlotSet(0..<slotCount)
 
     /// - Parameter start: the time of the cursor.
-    init(of logs: [ShardLog], _ lineage: Lineage, after start: Int64) {
+    init(of logs: [ShardLog], _ ownership: Ownership, after start: Int64) {
         var claims: [(claim: Claim, end: Int64)] = []
         for log in logs {
             let all = log.history.entries.map(\.note)
             let notes = all.dropFirst(max(0, all.countOfFirst { $0.time <= start } - 1))
             let ends = notes.dropFirst().map(\.time) + [max(log.readTime, notes.last?.time ?? 0)]
-            claims += zip(notes.prefix { $0.time <= start || !lineage.lacksDonor(of: $0) }, ends).map { ($0.claim, $1) }
+            claims += zip(notes.prefix { $0.time <= start || !ownership.awaitsSource(of: $0) }, ends).map {
+                ($0.claim, $1)
+            }
             if !log.isDormant(after: start) {
                 limit(to: log.readTime, for: log.history.lastClaim?.claim.slots ?? slots)
             }

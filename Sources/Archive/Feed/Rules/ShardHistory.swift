@@ -17,10 +17,9 @@ struct ShardHistory {
     let endTime: Int64
     let entries: [Entry]
     private let origins: [TimelineOrigin?]
-    private let nodes: Set<UInt64>
 
-    init(_ line: [(id: TimelineID, notes: [Note])], family: Set<TimelineID>, nodes: Set<UInt64>, endTime: Int64) {
-        (timelines, self.family, self.nodes, self.endTime) = (line.map(\.id), family, nodes, endTime)
+    init(_ line: [(id: TimelineID, notes: [Note])], family: Set<TimelineID>, endTime: Int64) {
+        (timelines, self.family, self.endTime) = (line.map(\.id), family, endTime)
         origins = line.map(\.notes.first?.origin)
         entries = zip(line, origins.dropFirst() + [nil]).flatMap { timeline, next in
             timeline.notes.filter { $0.time <= next?.time ?? .max }.map { Entry(timeline: timeline.id, note: $0) }
@@ -46,10 +45,12 @@ struct ShardHistory {
             // A primary claims nothing after its start, but keys expire already.
             guard let before = entries[..<index].last(where: { !$0.note.claim.isEmpty })?.note.claim,
                 !before.owned.isEmpty,
-                let after = entries[index...].first(where: { !$0.note.claim.isEmpty })?.note,
-                nodes.isSuperset(of: after.donors)
+                let after = entries[index...].first(where: { !$0.note.claim.isEmpty })?.note
             else { return claim }
-            return Claim(owning: before.slots.intersection(after.claim.slots), epoch: before.epoch)
+            // The keys of a move or a recovery arrive before the claim.
+            let arrived = after.provenance?.slots { $0 == .recovered || $0.source ?? after.shard != after.shard }
+            let kept = before.slots.intersection(after.claim.slots).subtracting(arrived ?? SlotSet())
+            return kept.isEmpty ? claim : Claim(owning: kept, epoch: before.epoch)
         }
         // The target of an offer learns of no eviction any more. So these changes count only if the offer fails.
         var undecided = exchange(&claim.offered, with: SlotSet())

@@ -440,7 +440,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     /// Makes the next bytes begin a timeline without a parent.
     private func detachMarker(_ state: State) {
-        state.marker?.didJump(from: state.end, to: state.end)
+        state.marker?.didChangeOutsideLog(at: state.end, isPromotion: false)
         resumeMarker(state)
     }
 
@@ -586,7 +586,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             (state.followsPrimary, state.mustSelect) = (false, true)
             if state.shard != state.filedRecord.shard { filePositionRecord(endingAt: state.position, &state) }
             guard state.unlogged.exist else { return }
-            state.marker?.didLeadWithOtherData(at: state.end)
+            state.marker?.didChangeOutsideLog(at: state.end, isPromotion: true)
             resumeMarker(state)
             // The other replicas do not have these changes.
             if state.marker != nil { append(UnloggedChanges.command, to: &state) }

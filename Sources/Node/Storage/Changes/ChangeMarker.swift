@@ -19,8 +19,10 @@ package protocol ChangeMarker: AnyObject, Sendable {
     func didJump(from end: Int64, to start: Int64)
     /// After `didJump`: the data are a full copy of a primary's, which had this position.
     func didCopy(_ position: DataPosition, in history: ReplicationHistory)
-    /// Instead of `didJump`: this replica becomes the primary at `end`, with changes that the log lacks.
-    func didLeadWithOtherData(at end: Int64)
+    /// The data have changes that the log up to `end` lacks.
+    ///
+    /// - Parameter isPromotion: whether a replica becomes the primary with them.
+    func didChangeOutsideLog(at end: Int64, isPromotion: Bool)
     /// The next bytes come from another primary, which may write no marks.
     func didBranch(at offset: Int64)
     /// The log goes on with the same data under another replication ID.

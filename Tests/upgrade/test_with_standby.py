@@ -1,0 +1,94 @@
+"""A standby and a feed of either version follow a source through its upgrade and the way back, and through moves."""
+
+import json
+import subprocess
+import time
+
+import pytest
+
+import nodes
+from archives import Archive
+from gateways import Cluster, start_member
+from standbys import catch_up, commands, fails
+from test_upgrade import EARLIER, Member
+from wire import wait_for_value
+
+
+class Single(nodes.Node):
+    start_as = Member.start_as
+
+
+@pytest.fixture
+def archive(tmp_path):
+    return Archive(tmp_path)
+
+
+@pytest.fixture
+def started():
+    servers = []
+    yield servers
+    for server in servers:
+        server.kill()
+
+
+def test_both_versions_follow_a_source_with_both(archive, started, tmp_path):
+    def start(kind, *options, **_):
+        started.append(Member(kind, tmp_path / str(len(started)), *options))
+        return started[-1].start_as(EARLIER)
+
+    cluster = Cluster([start_member(start, "--appendonly", "yes", *archive.options) for _ in range(6)])
+    archive.catch_up()
+    options = ("--appendonly", "yes", "--standby-of", archive.url)
+    old, upgraded = standbys = [Single("apus", tmp_path / name, *options).start_as(EARLIER) for name in ("old", "new")]
+    started += standbys
+    cursor, printed, count = "earliest", [], 0
+
+    def write_and_follow(command):
+        """The feed goes on from a cursor that another version may have printed."""
+        nonlocal cursor, count
+        count += 1
+        assert cluster.nodes[0].gateway.call("INCR", "{b}") == count
+        words = [command[0], "archive", "follow", archive.url, "--from", cursor, "--to", f"{time.time() + 0.1:.3f}"]
+        output = subprocess.run(words, check=True, capture_output=True, timeout=60).stdout
+        feed = [json.loads(line) for line in output.splitlines()]
+        cursor = [line["cursor"] for line in feed if line["type"] == "cursor"][-1]
+        printed.extend(commands(feed))
+        for standby in standbys:
+            assert catch_up(standby)["copies"] == "1" and standby.call("GET", "{b}") == b"%d" % count
+
+    write_and_follow(EARLIER)
+    assert upgraded.stop() == 0
+    upgraded.start_as(nodes.APUS)
+    for command in nodes.APUS, EARLIER:
+        for shard in range(2):
+            for _ in range(2):
+                assert cluster.replica(shard).stop() == 0
+                cluster.replica(shard).start_as(command)
+                cluster.wait_for_replicas()
+                cluster.fail_over(shard)
+                write_and_follow(nodes.APUS)
+            # In the first round, the two ends of these moves have different versions.
+            cluster.move_atomically("{b}", 1)
+            write_and_follow(EARLIER)
+            cluster.move_key_by_key("{b}", 0)
+            write_and_follow(nodes.APUS)
+
+    assert printed == ["INCR {b}"] * count
+    assert len(archive.windows()) == 1
+
+
+def test_both_versions_notice_a_source_that_restarts_empty_in_its_upgrade(archive, started, tmp_path):
+    source = Single("apus", tmp_path / "source", *archive.options).start_as(EARLIER)
+    started.append(source)
+    source.call("SET", "key", 1)
+    archive.catch_up()
+    for name, command in ("old", EARLIER), ("new", nodes.APUS):
+        started.append(Single("apus", tmp_path / name, "--standby-of", archive.url).start_as(command))
+        wait_for_value(b"1", lambda: started[-1].call("GET", "key"), 60)
+
+    source.kill()
+    source.start_as(nodes.APUS)
+
+    for standby in started[1:]:
+        fails(standby, "have begun anew")
+        assert standby.call("GET", "key") == b"1"
