@@ -3,6 +3,7 @@
 import os
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 
@@ -176,3 +177,31 @@ def test_half_of_a_compaction_rule_is_named(archive, primary):
     archive.catch_up()
 
     assert "Copy both" in tool.run("restore", archive.extract(), "--node", primary, "--match", "*s", "--yes").stdout
+
+
+@pytest.mark.parametrize("remedy", ["mount", "consent"])
+def test_a_promoted_replica_says_that_its_archive_is_not_that_of_its_primary(start, archive, primary, value, remedy):
+    mount = archive.folder / "mount"
+    # A node that starts as a primary leaves an archive of its own in the wrong folder.
+    role = ("--replicaof", *primary.address) if remedy == "mount" else ()
+    replica = follow(start("apus", *archive.options, *OPTIONS, "--archive-url", f"file://{mount}", *role), primary)
+    primary.kill()
+    replica.call("REPLICAOF", "NO", "ONE")
+    replica.call("SET", "n", "promoted")
+
+    def is_refused():
+        seen = status(replica)
+        return seen["archive_status"] == "err" and "not the archive into which the former" in seen["archive_error"]
+
+    wait_for(is_refused, 30)
+    replica.call("SAVE")
+    del replica.options[len(replica.options) - len(role) :]
+    replica.restart()
+    wait_for(is_refused, 30)
+
+    if remedy == "mount":
+        mount.symlink_to(archive.path)
+    else:
+        Path(status(replica)["archive_error"].split("create the file ")[1].rstrip(".")).touch()
+    wait_for_value("ok", lambda: status(replica)["archive_status"], 60)
+    assert value() == (b"promoted" if remedy == "mount" else b"real")

@@ -48,6 +48,8 @@ package struct NodeFacts: Sendable {
     package var timeline: TimelineID?
     /// Set if the node writes that timeline itself.
     package var origin: TimelineOrigin?
+    /// A timeline of which the primary of this node, or its former primary, has uploaded a part.
+    package var uploadedPredecessor: TimelineID?
     /// By how many milliseconds the logical clock of a replica outside a cluster is ahead of its primary's.
     package var clockLead: Int64 = 0
     /// Why the spool drops the log; nil while it keeps it.

@@ -101,7 +101,8 @@ extension Archiver {
         } else {
             facts.writer = present.marker.map { WriterName(owner: $0.owner, node: nil) }
         }
-        let loss = spooler.withLock { $0?.takeLoss() }
+        let (loss, predecessor) = spooler.withLock { ($0?.takeLoss(), $0?.position.uploadedByPrimary) }
+        facts.uploadedPredecessor = predecessor
         if let own = present.marker?.ownTimeline(in: log.history) {
             // The hole of a replica is a gap only if its primary fails.
             (facts.timeline, facts.origin, facts.loss) = (own.id, own.origin, loss)

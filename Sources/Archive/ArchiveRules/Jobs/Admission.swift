@@ -34,11 +34,15 @@ package struct Admission: Sendable {
     let isKeeper: Bool
     /// Since which logical time the node has slots of which it has uploaded nothing.
     let unarchivedSince: Int64?
+    /// See `NodeFacts.uploadedPredecessor`.
+    var uploadedPredecessor: TimelineID?
 
     func run(at site: some ArchiveSite) throws -> Result? {
         var identity = WriterIdentity(site)
         let (hasConsent, (store, envelope)) = (site.hasConsent, try site.open(settings))
-        guard let archive = try Archive(store, envelope) ?? create(in: store, envelope, identity, site) else {
+        let found = try Archive(store, envelope)
+        try requirePredecessor(in: found, &identity, site)
+        guard let archive = try found ?? create(in: store, envelope, identity, site) else {
             return nil
         }
         var takeovers = try archive.takeovers()
@@ -93,6 +97,26 @@ package struct Admission: Sendable {
             lacksPast: !isCurrent,
             consentTime: end
         )
+    }
+
+    /// Without a mount, the same URL names a local folder. An archive there would even get the same id.
+    private func requirePredecessor(in archive: Archive?, _ identity: inout WriterIdentity, _ site: some ArchiveSite)
+        throws
+    {
+        guard let uploadedPredecessor, identity.foundPredecessor != uploadedPredecessor else { return }
+        var isFound = site.hasConsent
+        if !isFound {
+            try archive?.list("notes") { name in
+                isFound = name.timeline == uploadedPredecessor
+                return !isFound
+            }
+        }
+        guard isFound else {
+            throw ArchiveError(
+                "\(settings.url) is not the archive into which the former primary has uploaded. Mount its disk, or correct archive-url. To go on here without the past, create the file \(site.consentPath)."
+            )
+        }
+        try identity.noteFound(predecessor: uploadedPredecessor, at: site)
     }
 
     private func create(

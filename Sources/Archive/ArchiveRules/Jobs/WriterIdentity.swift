@@ -31,6 +31,9 @@ package struct WriterIdentity {
     /// The time of the adoption under which the node has last written; 0 for none.
     var adoptionTime: Int64 { values["adoption"].flatMap { Int64($0) } ?? 0 }
 
+    /// The timeline of a former primary that the node has found in its archive. A later change of the URL is deliberate.
+    var foundPredecessor: UInt64? { values["predecessor"].flatMap { UInt64($0) } }
+
     /// Returns the names under which a member of a cluster has last written to this URL.
     package func member(at url: String) -> WriterName? {
         hasUsed(url) ? owner.map { WriterName(owner: $0, node: writer) } : nil
@@ -54,11 +57,18 @@ package struct WriterIdentity {
     ) throws {
         var stems: Set = [token.stem]
         let others = tokens.filter { stems.insert($0.stem).inserted }.prefix(Self.tokenLimit)
+        let predecessor = values["predecessor"]
         values = [
             "archive": archive.id.hexText, "url": Self.digest(archive.url), "adoption": "\(archive.adoptionTime)",
             "inode": "\(site.spoolInode)", "writer": writer, "owner": owner, "token": "\(token)",
             "former-token": "\(former ?? token)", "other-tokens": others.map(\.description).joined(separator: ","),
         ]
+        values["predecessor"] = predecessor
+        try site.save(identity: values)
+    }
+
+    mutating func noteFound(predecessor: UInt64, at site: some ArchiveSite) throws {
+        values["predecessor"] = "\(predecessor)"
         try site.save(identity: values)
     }
 

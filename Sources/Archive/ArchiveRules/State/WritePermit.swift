@@ -89,7 +89,8 @@ struct WritePermit {
                     hasObjects: !queue.isEmpty,
                     renews: renews,
                     isKeeper: facts.isKeeper,
-                    unarchivedSince: since
+                    unarchivedSince: since,
+                    uploadedPredecessor: queue.isEmpty && progress == nil ? nil : facts.uploadedPredecessor
                 )
             )
         }
