@@ -206,6 +206,23 @@ extension Ownership {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `tells a recovery of 1.3 from a move after one`(isMove: Bool) throws {
+        var world = World()
+        world.play(isMove ? .move : .assignByHand)
+        let notes = world.notes.mapValues { notes in
+            // In a recovery, the former owner is dead and has written only its first note.
+            notes.filter { isMove || $0.serial == 1 || !$0.donors.isEmpty }.map { note in
+                var note = note
+                note.provenance = nil
+                if !note.donors.isEmpty { note.donors.append(Note.outsideDonor) }
+                return note
+            }
+        }
+
+        #expect(Ownership(notes).breaks.map(\.cause) == (isMove ? [] : [.recovered]))
+    }
+
     @Test func `waits for the source of a move until it has its notes`() throws {
         var world = World()
         world.play(.move)

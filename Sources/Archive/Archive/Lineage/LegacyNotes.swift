@@ -78,26 +78,38 @@ struct LegacyNotes {
     private func events(for gained: SlotSet, in note: Note, of id: TimelineID, _ beginning: Beginning, isFirst: Bool)
         -> [SlotEvent]
     {
-        var kept = SlotSet()
+        let isFromItself = note.donors.allSatisfy { $0 == note.node || $0 == Note.outsideDonor }
+        var (kept, recovered) = (SlotSet(), SlotSet())
         if note.donors.contains(Note.outsideDonor) {
-            // A replica names this donor at its promotion if it has ever seen a recovery.
+            // Each node that has seen a recovery names this donor in its next note, even if that is of a move or a promotion.
             if isFirst, beginning.position != nil {
                 kept = gained.intersection(formerSlots(of: id, note, byServer: false))
             }
             if isFirst, case .changedOutsideLog = beginning { kept = gained }
-            return [SlotEvent(kept, .kept), SlotEvent(gained.subtracting(kept), .recovered)].filter {
-                !$0.slots.isEmpty
-            }
-        }
-        let isFromItself = note.donors.allSatisfy { $0 == note.node }
-        if isFirst, beginning == .empty, isFromItself {
+            recovered = (isFromItself ? gained : gained.intersection(unreleasedSlots(before: note, of: id)))
+                .subtracting(kept)
+        } else if isFirst, beginning == .empty, isFromItself {
             kept = gained
         } else if isFirst, isFromItself || note.donors.contains(note.node) {
             kept = gained.intersection(formerSlots(of: id, note, byServer: true))
         }
-        let (moved, sources) = (gained.subtracting(kept), sources(of: note))
+        let (moved, sources) = (gained.subtracting(kept).subtracting(recovered), sources(of: note))
         let causes = sources.isEmpty ? [SlotEvent.Cause.took(0, from: nil)] : sources.map { .took(0, from: $0) }
-        return ([SlotEvent(kept, .kept)] + causes.map { SlotEvent(moved, $0) }).filter { !$0.slots.isEmpty }
+        return ([SlotEvent(kept, .kept), SlotEvent(recovered, .recovered)] + causes.map { SlotEvent(moved, $0) }).filter
+        { !$0.slots.isEmpty }
+    }
+
+    /// The slots that the last primary of another family has owned at its end, if that was before a note.
+    private func unreleasedSlots(before note: Note, of id: TimelineID) -> SlotSet {
+        let claiming = notes.values.compactMap { $0.last { !$0.claim.isEmpty } }
+        let continued = Set(claiming.flatMap { line(of: $0.origin.parent, by: \.parent) })
+        return notes.reduce(into: SlotSet()) { slots, other in
+            guard other.key != id, !continued.contains(other.key),
+                let last = other.value.last(where: { !$0.claim.isEmpty }),
+                last.time <= note.time
+            else { return }
+            slots.formUnion(last.claim.owned)
+        }
     }
 
     /// The source of a move may write the notes of 1.3, which do not have the id of its shard.
