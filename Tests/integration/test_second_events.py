@@ -165,6 +165,22 @@ def test_new_nodes_become_the_same_cluster_and_survive_their_own_loss(start, tmp
     assert "cannot be restored" in cluster.archive.run("verify", "--to", while_empty, code=1).stderr
 
 
+def test_new_nodes_without_their_store_do_not_pass_for_a_healthy_cluster(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    cluster.store("old")
+    kill(*cluster.nodes)
+    away = cluster.archive.path.rename(tmp_path / "away")
+    cluster.archive.path.touch()
+    cluster.start_all()
+
+    assert "cannot find out whose archive" in cluster.run("recover", "--yes", code=1).stderr
+
+    cluster.archive.path.unlink()
+    away.rename(cluster.archive.path)
+    cluster.run("recover", "--yes")
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
+
+
 def test_new_secrets_keep_the_operator_and_the_replicas_in(start, tmp_path):
     cluster = Recommended(start, tmp_path, 1)
     cluster.store("old")

@@ -37,7 +37,8 @@ extension Archiver {
     package func hurryUploads() -> Uploads? {
         guard let status else { return nil }
         sealSoon()
-        let isOpen = parts.withLock { $0.claims.recoveringSlots.isEmpty }
+        let map = storage.core.conditions.current.slotMap
+        let isOpen = !parts.withLock { $0.claims.recoveringSlots }.contains { map?.isMine($0) == true }
         return Uploads(
             time: isOpen ? clock.time() : nil,
             restorableTime: status.restorableTime,

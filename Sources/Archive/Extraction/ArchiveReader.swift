@@ -34,6 +34,8 @@ package struct ArchiveReader {
     private let slots: SlotSet?
     /// Those of other shards, which complete the open intents of the slots.
     var laterDecisions: [TransactionID: CommitDecision] = [:]
+    /// Whether an extraction tells the operator how to bring the shared settings back.
+    var namesSettings = true
     /// The bad objects that were met so far. The catalog leaves them out.
     package private(set) var faults: [ArchiveError] = []
     package var space = ScratchSpace()
@@ -126,7 +128,7 @@ package struct ArchiveReader {
                 continue
             }
             var writer = CutWriter(cut, catalog, archive, reporter, space: space, renamings: renamings)
-            writer.laterDecisions = laterDecisions
+            (writer.laterDecisions, writer.namesSettings) = (laterDecisions, namesSettings)
             do {
                 let manifest = try writer.write(into: path.map(BackupFolder.init))
                 for fault in faults { reporter.note("Warning: \(fault) This time does not need it.") }

@@ -76,7 +76,7 @@ package struct ArchiveSource: RecoverySource {
         throws
     {
         var reader = try open(state.slots)
-        (reader.space, reader.laterDecisions) = (space, transactions.decisions)
+        (reader.space, reader.laterDecisions, reader.namesSettings) = (space, transactions.decisions, false)
         let (folder, descriptor) = try lockFolder(named: "apus-recovery-\(getuid())-\(reader.archive.id.hexText)")
         defer { close(descriptor) }
         func empty() { try? Files.forEachName(in: folder) { Files.remove("\(folder)/\($0)") } }

@@ -15,6 +15,8 @@ internal import Synchronization
 
 struct CutWriter {
     var laterDecisions: [TransactionID: CommitDecision] = [:]
+    /// See `ArchiveReader.namesSettings`.
+    var namesSettings = true
     private let archive: Archive
     private let catalog: Catalog
     private let cut: Cut
@@ -88,7 +90,9 @@ struct CutWriter {
             try folder?.add(users: users, to: &manifest)
         }
         try folder?.complete(with: manifest)
-        if folder != nil, parts.reduce(0, { $0 + $1.slots.count }) == slotCount { noteSettings(in: table) }
+        if namesSettings, folder != nil, parts.reduce(0, { $0 + $1.slots.count }) == slotCount {
+            noteSettings(in: table)
+        }
         return manifest
     }
 

@@ -159,7 +159,7 @@ struct RecoveryRun: Sendable {
         guard try cluster.journal(in: survey) == begun, !isNew || keepsNoKey || survey.keyCount == 0,
             losses == facts.losses
         else { throw change("The cluster has got keys, a loss or another recovery") }
-        guard !isNew || survey.isRefusedByArchive == former.isRefusedByArchive else {
+        guard !isNew || survey.isRefusedByArchive == former.isRefusedByArchive || survey.archiveFailure != nil else {
             throw change("The cluster has found out whose archive it has, or another recovery has run")
         }
         return survey

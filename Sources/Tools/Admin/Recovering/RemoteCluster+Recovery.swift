@@ -28,10 +28,13 @@ package struct RecoveryOptions: Sendable {
 
 extension RemoteCluster {
     package func recovering(_ options: RecoveryOptions, _ reporter: any Reporter) throws -> Change {
-        let (found, facts) = try settledDamage(reporter)
-        let (survey, begun) = (found.survey, try journal(in: found.survey))
+        var (found, facts) = try settledDamage(reporter)
+        let begun = try journal(in: found.survey)
         let isNew =
-            try begun == nil && found.dead.isEmpty && facts.losses.isEmpty && replacesLostCluster(survey, options)
+            try begun == nil && found.dead.isEmpty && facts.losses.isEmpty && replacesLostCluster(found.survey, options)
+        // The nodes may have found out only now whose archive they have.
+        if isNew { (found, facts) = try settledDamage(reporter) }
+        let survey = found.survey
         guard begun != nil || isNew || found.needsOperator || !facts.losses.isEmpty else {
             return try nothingToRecover(found, options)
         }
@@ -235,9 +238,16 @@ extension RemoteCluster {
         }
         var survey = survey
         // A new cluster needs a moment to find out whose archive it has.
-        _ = try poll(forSeconds: 15) {
+        _ = try poll(forSeconds: 20) {
             survey = try self.survey()
+            guard survey.keyCount > 0 || survey.archiveFailure == nil else { return false }
             return survey.isRefusedByArchive || !survey.owners.allSatisfy { $0.info["archive_status"] == "starting" }
+        }
+        if survey.keyCount == 0, let failure = survey.archiveFailure, !options.namesSource {
+            throw AdminError(
+                "The cluster has no keys, and cannot find out whose archive it has. \(failure) Nothing was changed. Run the "
+                    + "command again when the nodes reach their store, or name a backup with --from FOLDER."
+            )
         }
         guard survey.keyCount > 0 else { return survey.isRefusedByArchive || options.namesSource || options.namesTime }
         guard survey.isRefusedByArchive else {
@@ -260,6 +270,12 @@ extension RemoteCluster {
 extension Survey {
     var isRefusedByArchive: Bool {
         nodes.contains { $0.info["archive_error"].hasPrefix("The archive belongs to another") }
+    }
+
+    /// Why no primary can use the archive, if that is not its owner.
+    var archiveFailure: String? {
+        let errors = owners.map { $0.info["archive_error"] }
+        return isRefusedByArchive || errors.contains("") ? nil : errors.first
     }
 }
 
