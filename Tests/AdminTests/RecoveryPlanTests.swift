@@ -42,7 +42,7 @@ import Testing
         nodes[7]?.isUp = false
         nodes[8] = TestNode(number: 8, primary: 7, data: 7, offset: 900, info: ["data_timeline": "a"])
         nodes[9]?.info = ["data_timeline": "b"]
-        let ranks: CopyPosition.Ranks = [0xA: .init(epoch: 3, startTime: 50), 0xB: .init(epoch: 4, startTime: 40)]
+        let ranks: ShardCopy.Ranks = [0xA: .init(epoch: 3, startTime: 50), 0xB: .init(epoch: 4, startTime: 40)]
 
         #expect(damage(of: nodes, ranks: ranks).shards[2].leader?.number == 9)
     }

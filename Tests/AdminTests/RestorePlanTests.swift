@@ -15,7 +15,7 @@ import Testing
         func states(of slots: SlotSet, until time: Int64) throws -> [SourceState] {
             guard time == 0 || time >= 50 else { throw AdminError("Too early.") }
             var state = SourceState(of: slots, at: 0)
-            (state.logicalTime, state.position) = (time == 0 ? 900 : time, CopyPosition(timeline: nil, offset: 200))
+            (state.logicalTime, state.position) = (time == 0 ? 900 : time, ShardCopy(timeline: nil, offset: 200))
             return [state]
         }
 
@@ -23,8 +23,9 @@ import Testing
             .init(of: state.slots, open: open)
         }
         func withBackup(of: SourceState, _: LostTransactions, _ body: (String) throws -> Void) throws { try body("") }
-        func ranks() -> CopyPosition.Ranks { [:] }
-        func hasChanges(in state: SourceState, after position: CopyPosition) -> Bool { hasChanges }
+        func losses(on node: NodeID) -> [DataLoss] { [] }
+        func ranks() -> ShardCopy.Ranks { [:] }
+        func hasChanges(in state: SourceState, after position: ShardCopy) -> Bool { hasChanges }
         func definitions(of state: SourceState, isForeign: Bool) -> ClusterDefinitions? { nil }
         func grows(withinSeconds seconds: Int) -> Bool { false }
     }

@@ -37,7 +37,7 @@ func healthyNodes() -> [Int: TestNode] {
     return nodes
 }
 
-func damage(of nodes: [Int: TestNode], quorum: Int = 1, ranks: CopyPosition.Ranks = [:]) -> Damage {
+func damage(of nodes: [Int: TestNode], quorum: Int = 1, ranks: ShardCopy.Ranks = [:]) -> Damage {
     let all = nodes.values.sorted { $0.number < $1.number }
     let surveyed = all.map { node in
         let line = NodeLine.all(in: node.line)[0]

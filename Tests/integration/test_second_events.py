@@ -52,7 +52,7 @@ def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path
     cluster.call(successor, "CLUSTER", "FAILOVER")
     wait_for(lambda: "lost-data" in findings(cluster, successor), 30)
 
-    assert "keeps its new value" in cluster.run("recover", "--yes").stdout
+    assert 'the key "{b}3", which has a newer value' in cluster.run("recover", "--yes").stdout
 
     assert cluster.gateway("MGET", "{b}1", "{b}2", "{b}3") == [b"first", b"second", b"third"]
     assert not any("lost-data" in findings(cluster, node) for node in cluster.nodes)
@@ -124,9 +124,16 @@ def test_a_loss_outlasts_its_cluster_and_can_be_accepted(start, tmp_path):
     cluster.run("recover", "--yes")
     assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
 
+    before = f"{moment():.3f}"
+    cluster.archive.catch_up()
     restart_empty(cluster.shard("{c}"))
     assert "Give up the keys" in cluster.run("recover", "--yes", "--without-data").stdout
     assert cluster.gateway("EXISTS", *TAGS) == 2 and "lost-data" not in findings(cluster, cluster.shard("{c}")[0])
+
+    cluster.archive.catch_up()
+    cluster.run("recover", "--yes", "--to", before)
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
+    assert "Nothing needs to change" in cluster.run("recover", "--yes", "--to", before).stdout
 
 
 def test_new_nodes_become_the_same_cluster_and_survive_their_own_loss(start, tmp_path):

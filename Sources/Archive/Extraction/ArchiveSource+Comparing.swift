@@ -2,21 +2,33 @@
 
 package import ApusAdmin
 internal import ApusArchive
-internal import ApusCluster
-internal import ApusCoordination
+package import ApusCluster
+package import ApusCoordination
 internal import ApusLogFormat
 internal import ApusProtocol
 internal import ApusTransactions
 
 extension ArchiveSource {
-    package func ranks() throws -> CopyPosition.Ranks {
+    package func losses(on node: NodeID) throws -> [DataLoss] {
+        let reader = try open(nil)
+        let (start, breaks) = (try reader.logicalTime(of: wanted), reader.catalog.ownership.breaks)
+        return breaks.filter { $0.time > start && $0.cause == .began(.empty) }.compactMap { loss in
+            let slots = breaks.filter { $0.time > loss.time && $0.cause == .recovered }
+                .reduce(loss.slots) { $0.subtracting($1.slots) }
+            let wallTime = reader.catalog.wallTime(at: loss.time)
+            return slots.isEmpty
+                ? nil : DataLoss(of: slots, on: node, logicalTime: loss.time - 1, unixMilliseconds: wallTime)
+        }
+    }
+
+    package func ranks() throws -> ShardCopy.Ranks {
         try open(nil).catalog.timelines.compactMapValues { timeline in
             timeline.notes.last { !$0.claim.isEmpty }.map { .init(epoch: $0.claim.epoch, startTime: $0.origin.time) }
         }
     }
 
     /// A log also grows by marks and heartbeats, which are no reason to give up a copy.
-    package func hasChanges(in state: SourceState, after position: CopyPosition) throws -> Bool {
+    package func hasChanges(in state: SourceState, after position: ShardCopy) throws -> Bool {
         let reader = try open(state.slots)
         guard let cut = try reader.catalog.cut(at: state.logicalTime).flatMap(reader.archive.resolve),
             let legs = cut.parts.first(where: { !$0.slots.isEmpty })?.route.legs

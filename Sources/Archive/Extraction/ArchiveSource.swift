@@ -12,7 +12,7 @@ internal import Glibc
 
 package struct ArchiveSource: RecoverySource {
     private let settings: ArchiveSettings
-    private let wanted: ArchiveTime
+    let wanted: ArchiveTime
     private let space: ScratchSpace
     let reporter: any Reporter
 
@@ -57,7 +57,7 @@ package struct ArchiveSource: RecoverySource {
         var state = SourceState(of: slots, at: reader.catalog.wallTime(at: time))
         state.logicalTime = time
         if parts.count == 1, let leg = parts[0].route.legs.last {
-            state.position = CopyPosition(timeline: leg.timeline.id, offset: leg.offsets.upperBound)
+            state.position = ShardCopy(timeline: leg.timeline.id, offset: leg.offsets.upperBound)
         }
         if case .latest = wanted, limit == .max { state.shortfall = reader.shortfall(of: slots, after: time) }
         return (state, parts.map(\.slots))

@@ -9,6 +9,8 @@ internal import ApusProtocol
 internal import ApusSystem
 
 struct Inventory: Sendable {
+    static let omissionHeading = "Left out:"
+
     /// The memory of each slot's keys on a node of Apus. All slots here are those of the target.
     private(set) var slotBytes = [Int](repeating: 0, count: slotCount)
     private(set) var slotKeyCounts = [Int](repeating: 0, count: slotCount)
@@ -42,7 +44,9 @@ struct Inventory: Sendable {
     func remarks(under placement: Placement) -> [String] {
         var remarks: [String] = []
         if !omissions.names.isEmpty {
-            remarks.append("Left out: \(listed(omissions.names, separator: "; ", total: omissions.count)).")
+            remarks.append(
+                "\(Self.omissionHeading) \(listed(omissions.names, separator: "; ", total: omissions.count))."
+            )
         }
         if untried.count > 0 {
             remarks.append(

@@ -111,7 +111,9 @@ final class SnapshotReader {
             stored.withName(selection.contains)
         else { return }
         let key = Key(database: target, name: stored.withName { $0.array })
-        guard !selection.keptKeys.contains(key) else { return }
+        guard !selection.keptKeys.contains(key) else {
+            return consumer.leaveOut("the key \(key), which has a newer value")
+        }
         let payload = DumpPayload.encode(stored)
         if skipsModuleData, stored.isOfModule, let fault = inspector.fault(of: payload) {
             return try skip("the key \(key) cannot be loaded: \(fault)", &consumer)

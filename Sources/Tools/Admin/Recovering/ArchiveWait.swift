@@ -4,6 +4,10 @@ internal import ApusCluster
 internal import ApusLink
 
 struct ArchiveWait {
+    static let aftermath = Aftermath.unfinished(
+        "The uploads go on by themselves, and the same command waits for them again."
+    )
+
     /// The wait goes on while the primaries upload at least so much in each period of patience.
     private static let progressByteCount = 1 << 20
 
@@ -63,5 +67,17 @@ struct ArchiveWait {
         byteCounts[id] = min(max(0, fields["bytes"]?.integer ?? 0), 1 << 52)
         if goals[id] == nil, time > 0 { goals[id] = time }
         return goals[id].map { fields["restorable"]?.integer ?? 0 > $0 } == true
+    }
+}
+
+extension RemoteCluster {
+    /// Returns why the archive lacks the present data; nil if it has them, or if the cluster has no archive.
+    func awaitArchive(forSeconds seconds: Int, _ reporter: any Reporter) throws -> String? {
+        var wait = ArchiveWait(self)
+        let (late, _) = try wait.run(forSeconds: seconds, isPatient: true, reporter) { try survey().owners }
+        guard let cause = late.map({ $0.failure?.description ?? $0.info["archive_error"] }).max() else { return nil }
+        return
+            "The cluster serves all slots, but its archive still lacks the data of \(late.names). If these nodes are lost, "
+            + "their slots return to an earlier time.\(cause.isEmpty ? "" : " " + cause)\(cause.isEmpty || cause.hasSuffix(".") ? "" : ".")"
     }
 }

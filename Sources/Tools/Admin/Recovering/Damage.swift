@@ -33,7 +33,7 @@ struct Damage {
     /// - Parameters:
     ///   - shardIDs: see `RecoveryFacts.shards`.
     ///   - ranks: those of the archive's timelines.
-    init(_ survey: Survey, writeQuorum: Int, shardIDs: [NodeID: String] = [:], ranks: CopyPosition.Ranks = [:]) {
+    init(_ survey: Survey, writeQuorum: Int, shardIDs: [NodeID: String] = [:], ranks: ShardCopy.Ranks = [:]) {
         (self.survey, self.writeQuorum) = (survey, writeQuorum)
         // The last view of a replaced primary may still have its slots.
         let served = survey.owners.filter(\.isUp).reduce(into: SlotSet()) { $0.formUnion($1.line.slots) }
@@ -67,8 +67,8 @@ struct Damage {
     }
 
     /// The newest first. Among equals, the primary stays.
-    private static func ordered(_ copies: [Survey.Node], _ ranks: CopyPosition.Ranks) -> [Survey.Node] {
-        let positions = copies.map(CopyPosition.init(of:))
+    private static func ordered(_ copies: [Survey.Node], _ ranks: ShardCopy.Ranks) -> [Survey.Node] {
+        let positions = copies.map(ShardCopy.init(of:))
         let keys = zip(copies, positions).map { node, own in
             (-positions.count { $0.supersedes(own, ranks) }, own.offset, node.isPrimary ? 1 : 0)
         }

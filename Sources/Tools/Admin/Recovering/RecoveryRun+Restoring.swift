@@ -1,5 +1,6 @@
 // Brings the keys of the closed slots back.
 
+internal import ApusArchive
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusCoordination
@@ -74,7 +75,15 @@ extension RecoveryRun {
             }
             do {
                 let reporter = StepReporter(reporter)
-                try target.restoring(from: [backup], copyOptions, selecting: selection, reporter).run(reporter)
+                let change = try target.restoring(from: [backup], copyOptions, selecting: selection, reporter)
+                let omissions = change.remarks.filter { $0.hasPrefix(Inventory.omissionHeading) }
+                omissions.forEach(reporter.note)
+                if state.precedesLoss, state.logicalTime > 0, !omissions.isEmpty {
+                    reporter.note(
+                        "`apus archive extract` with `--to \(ArchiveTime.logical(state.logicalTime))` has their former values."
+                    )
+                }
+                try change.run(reporter)
             } catch let error as AdminError {
                 throw AdminError(
                     "\(error)".pieces(around: "Nothing was changed.").joined(separator: "The lost slots stay closed.")

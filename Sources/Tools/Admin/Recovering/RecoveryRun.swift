@@ -90,14 +90,14 @@ struct RecoveryRun: Sendable {
         }
         // A second run takes a journal without slots as proof that the data are back.
         try publish("\(RecoveryJournal())")
-        let failure = try awaitArchive(reporter)
+        let failure =
+            try options.discardsLostSlots
+            ? nil : cluster.awaitArchive(forSeconds: states.isEmpty && begun == nil ? 5 : 30, reporter)
         try publish("")
         guard let failure else { return }
         // Without restored keys, the nodes have no more to lose than before.
         guard !states.isEmpty || begun != nil else { return reporter.note("Warning: \(failure)") }
-        reporter.expect(
-            .unfinished("The uploads go on by themselves, and `apus cluster check` shows when they have caught up.")
-        )
+        reporter.expect(ArchiveWait.aftermath)
         throw AdminError(failure)
     }
 
@@ -226,19 +226,6 @@ struct RecoveryRun: Sendable {
             }
         }
         return new.filter { !$0.slots.subtracting(restored).isEmpty }
-    }
-
-    /// Returns why the archive lacks the result; nil if it has it, or if the cluster has none.
-    private func awaitArchive(_ reporter: any Reporter) throws -> String? {
-        guard !options.discardsLostSlots else { return nil }
-        var wait = ArchiveWait(cluster)
-        let (late, _) = try wait.run(forSeconds: states.isEmpty && begun == nil ? 5 : 30, isPatient: true, reporter) {
-            try cluster.survey().owners
-        }
-        guard let cause = late.map({ $0.failure?.description ?? $0.info["archive_error"] }).max() else { return nil }
-        return
-            "The cluster serves all slots, but its archive still lacks the data of \(late.names), so a loss of these "
-            + "nodes would undo the recovery. \(cause)"
     }
 
     func wait(until goal: String, _ isReached: () throws -> Bool) throws {

@@ -1,7 +1,7 @@
 // The place from which lost slots get their data back: an archive or a backup.
 
 package import ApusCluster
-internal import ApusCoordination
+package import ApusCoordination
 package import ApusTransactions
 
 package protocol RecoverySource: Sendable {
@@ -20,10 +20,14 @@ package protocol RecoverySource: Sendable {
     /// Calls `body` with a folder that has the state as a backup.
     func withBackup(of state: SourceState, _ transactions: LostTransactions, _ body: (_ folder: String) throws -> Void)
         throws
+    /// Returns the losses after the time that the operator has chosen, as far as no recovery has followed them.
+    ///
+    /// - Parameter node: it stands for those that have had the losses.
+    func losses(on node: NodeID) throws -> [DataLoss]
     /// Empty if the source knows no timelines.
-    func ranks() throws -> CopyPosition.Ranks
+    func ranks() throws -> ShardCopy.Ranks
     /// Whether a state of one shard has changes that a copy at this position lacks.
-    func hasChanges(in state: SourceState, after position: CopyPosition) throws -> Bool
+    func hasChanges(in state: SourceState, after position: ShardCopy) throws -> Bool
     /// Returns nil if the source has none, or if the cluster that has written the state still exists.
     ///
     /// - Parameter isForeign: whether the source belongs to another cluster than the one that is recovered.
@@ -38,7 +42,7 @@ package struct SourceState: Sendable {
     /// 0 for a backup.
     package var logicalTime: Int64 = 0
     /// The end of the log if the slots are those of one shard in an archive.
-    package var position: CopyPosition?
+    package var position: ShardCopy?
     /// Why the source has later log, but no later state.
     package var shortfall: String?
     /// The logical time of the `DataLoss` before which this is the last state.
@@ -79,8 +83,9 @@ package struct BackupSource: RecoverySource {
         try body(folder)
     }
 
-    package func ranks() -> CopyPosition.Ranks { [:] }
-    package func hasChanges(in state: SourceState, after position: CopyPosition) -> Bool { false }
+    package func losses(on node: NodeID) -> [DataLoss] { [] }
+    package func ranks() -> ShardCopy.Ranks { [:] }
+    package func hasChanges(in state: SourceState, after position: ShardCopy) -> Bool { false }
     package func definitions(of state: SourceState, isForeign: Bool) -> ClusterDefinitions? { nil }
     package func grows(withinSeconds seconds: Int) -> Bool { false }
 }

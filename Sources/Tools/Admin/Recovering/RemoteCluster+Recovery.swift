@@ -35,13 +35,16 @@ extension RemoteCluster {
         // The nodes may have found out only now whose archive they have.
         if isNew { (found, facts) = try settledDamage(reporter) }
         let survey = found.survey
-        guard begun != nil || isNew || found.needsOperator || !facts.losses.isEmpty else {
+        // No node may know of a loss any more, or they had version 1.3 then.
+        let isAsked = options.namesTime && begun == nil && !isNew && facts.losses.isEmpty
+        let losses = try isAsked ? options.openSource()?.losses(on: survey.nodes[0].id) ?? [] : facts.losses
+        guard begun != nil || isNew || found.needsOperator || !losses.isEmpty else {
             return try nothingToRecover(found, options)
         }
-        let gone = isNew ? SlotSet(0..<slotCount) : try lostSlots(found, after: begun, facts.losses)
+        let gone = isNew ? SlotSet(0..<slotCount) : try lostSlots(found, after: begun, losses)
         let source = try open(
             options,
-            for: facts.losses.reduce(into: gone) { $0.formUnion($1.slots) },
+            for: losses.reduce(into: gone) { $0.formUnion($1.slots) },
             found,
             after: begun
         )
@@ -58,7 +61,7 @@ extension RemoteCluster {
             try replacesCluster ? source.flatMap { try lostDefinitions(in: $0, restore, survey, isNew: isNew) } : nil
         // The lost cluster may not have got over an earlier loss.
         let inherited = options.namesTime ? [] : archived?.table.dataLosses.filter { !facts.losses.contains($0) } ?? []
-        for loss in inherited + facts.losses { restore.add(loss, from: source) }
+        for loss in inherited + losses { restore.add(loss, from: source) }
         if let reason = restore.deferredLosses.first?.reason, restore.slots.isEmpty, begun == nil, !damage.needsOperator
         {
             throw AdminError(reason)
@@ -111,7 +114,12 @@ extension RemoteCluster {
                     + "nothing was changed. Start these nodes again, or take them out with `apus cluster remove`."
             )
         }
-        var change = Change(plan: []) { _ in }
+        // An earlier run may have ended before the archive had its result.
+        var change = Change(plan: []) { [self] reporter in
+            guard !options.discardsLostSlots, let failure = try awaitArchive(forSeconds: 30, reporter) else { return }
+            reporter.expect(ArchiveWait.aftermath)
+            throw AdminError(failure)
+        }
         if damage.survey.keyCount == 0 {
             change.remarks = [
                 "The cluster has no keys. To restore them, name an earlier time with --to, or --from FOLDER."

@@ -66,7 +66,7 @@ struct RestorePlan: Sendable {
 extension RecoverySource {
     /// Returns the state of a shard if that has changes which its best copy lacks. A source that fails has none.
     fileprivate func newerState(of shard: Damage.Shard) -> SourceState? {
-        guard !shard.hasPrimary, let copy = shard.copies.first.map(CopyPosition.init(of:)),
+        guard !shard.hasPrimary, let copy = shard.copies.first.map(ShardCopy.init(of:)),
             let states = try? states(of: shard.slots, until: 0), states.count == 1,
             let position = states[0].position, let ranks = try? ranks(), position.isAhead(of: copy, ranks),
             (try? hasChanges(in: states[0], after: copy)) == true

@@ -1,8 +1,8 @@
-// Says whose data a copy has, and orders the copies of one shard. A node is a copy, and so is the archive.
+// Says how far a copy of a shard reaches, and orders such copies. A node is a copy, and so is the archive.
 
 package import ApusArchive
 
-package struct CopyPosition: Equatable, Sendable {
+package struct ShardCopy: Equatable, Sendable {
     /// Orders the timelines of a shard. A primary that was replaced has the lesser rank.
     package struct Rank: Comparable, Sendable {
         let epoch: UInt64
@@ -40,14 +40,14 @@ package struct CopyPosition: Equatable, Sendable {
 
     /// Whether the primary of this copy has replaced that of `other`. Then `other` may have a greater offset, but only
     /// with changes that the shard has taken back.
-    func supersedes(_ other: CopyPosition, _ ranks: Ranks) -> Bool {
+    func supersedes(_ other: ShardCopy, _ ranks: Ranks) -> Bool {
         if let own = timeline.flatMap({ ranks[$0] }), let others = other.timeline.flatMap({ ranks[$0] }) {
             return own > others
         }
         return history?.replaced.map { $0 == other.history?.own } == true
     }
 
-    func isAhead(of other: CopyPosition, _ ranks: Ranks) -> Bool {
+    func isAhead(of other: ShardCopy, _ ranks: Ranks) -> Bool {
         supersedes(other, ranks) || !other.supersedes(self, ranks) && offset > other.offset
     }
 }
