@@ -11,6 +11,7 @@ import redis
 from redis.cache import CacheConfig
 
 from nodes import APUS, free_port
+from wire import wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -62,7 +63,8 @@ def test_queues_get_protected_databases_on_one_shard(start, tmp_path, options, v
 
     with node.start().wire() as wire:
         wire.call("AUTH", "admin", (folder / "admin-password").read_text().strip())
-        assert [wire.call("CONFIG", "GET", name)[1] for name in names] == values
+        # CONFIG GET shows the placement of the cluster, which a new node proposes at its first tick.
+        wait_for_value(values, lambda: [wire.call("CONFIG", "GET", name)[1] for name in names])
 
 
 def test_the_cache_of_redis_py_accepts_the_version_and_the_files_stay_portable(start, tmp_path):

@@ -86,6 +86,10 @@ def test_the_archive_restores_the_shard_of_a_node_without_its_identity_and_goes_
     node.start()
     assert isinstance(cluster.call(node, "SET", "k", "own"), Error)
     wait_for(lambda: cluster.info(cluster.nodes[0])["cluster_slots_fail"] != "0", 30)
+    # The recovery gives the slots to the new node only if that has joined by then.
+    name = cluster.call(node, "CLUSTER", "MYID")
+    wait_for(lambda: all(name in cluster.call(other, "CLUSTER", "NODES") for other in cluster.nodes), 30)
+    wait_for(lambda: cluster.info(node)["cluster_slots_assigned"] != "0", 30)
     cluster.run("recover", "--yes")
 
     assert cluster.shard("k") == [node] and cluster.gateway("APPEND", "k", "er") == 5

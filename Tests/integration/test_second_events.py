@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 import tool
+from advice import Shop, covers
 from archives import moment
 from gateways import TAGS, is_error
 from recommended import Recommended, kill
@@ -57,6 +58,30 @@ def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path
     assert cluster.gateway("MGET", "{b}1", "{b}2", "{b}3") == [b"first", b"second", b"third"]
     assert not any("lost-data" in findings(cluster, node) for node in cluster.nodes)
     assert "Nothing needs to change" in cluster.run("recover").stdout
+
+
+@covers("lost-data")
+def test_the_remedy_for_a_loss_can_be_pasted(start, tmp_path):
+    shop = Shop(start, tmp_path, 0)
+    shop.store("old")
+    restart_empty(shop.shard("{b}"))
+
+    shop.mend("lost-data")
+
+    assert shop.gateway("MGET", *TAGS) == [b"old"] * 3
+
+
+def test_another_archive_gives_new_nodes_its_users(start, tmp_path):
+    for name in ("old", "new"):
+        (tmp_path / name).mkdir()
+    old = Recommended(start, tmp_path / "old", 0)
+    old.store("old")
+    kill(*old.nodes)
+    new = Recommended(start, tmp_path / "new", 0)
+
+    new.run("recover", "--yes", "--from", old.archive.url)
+
+    assert new.gateway("MGET", *TAGS) == [b"old"] * 3 and logs_in(new, "app", old.password("app"))
 
 
 def test_an_old_snapshot_and_a_late_time_do_not_hide_a_loss(start, tmp_path):
@@ -205,8 +230,9 @@ def test_new_secrets_keep_the_operator_and_the_replicas_in(start, tmp_path):
     wait_for_value(4, lambda: cluster.gateway("SETRANGE", "{b}", 3, "s"), 30)
 
 
+@covers("lowered-quorum")
 def test_a_lowered_quorum_outlasts_a_restart_and_rises_by_itself(start, tmp_path):
-    cluster = Recommended(start, tmp_path, 1, "--replica-write-quorum", 1)
+    cluster = Shop(start, tmp_path, 1, "--replica-write-quorum", 1)
     cluster.store("old")
     primary, replica = cluster.shard("{b}")
     kill(replica)
@@ -216,7 +242,7 @@ def test_a_lowered_quorum_outlasts_a_restart_and_rises_by_itself(start, tmp_path
     primary.stop()
     primary.start()
     wait_for_value("OK", lambda: cluster.gateway("SET", "{b}", "again"), 30)
-    assert "lowered-quorum" in findings(cluster, primary)
+    cluster.remedy("lowered-quorum", "Start new nodes")
 
     replica = cluster.add()
     wait_for(lambda: "lowered-quorum" not in findings(cluster, primary), 60)

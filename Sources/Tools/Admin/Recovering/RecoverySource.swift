@@ -30,7 +30,7 @@ package protocol RecoverySource: Sendable {
     func hasChanges(in state: SourceState, after position: ShardCopy) throws -> Bool
     /// Returns nil if the source has none, or if the cluster that has written the state still exists.
     ///
-    /// - Parameter isForeign: whether the source belongs to another cluster than the one that is recovered.
+    /// - Parameter isForeign: whether the source may belong to another cluster than the one that is recovered.
     func definitions(of state: SourceState, isForeign: Bool) throws -> ClusterDefinitions?
     /// Whether a cluster adds to the source within this time.
     func grows(withinSeconds seconds: Int) throws -> Bool

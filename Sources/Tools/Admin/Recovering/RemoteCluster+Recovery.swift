@@ -58,7 +58,8 @@ extension RemoteCluster {
         let replacesCluster =
             isNew || begun?.slots.count == slotCount && (begun?.nodes.isEmpty == true || survey.isRefusedByArchive)
         let archived =
-            try replacesCluster ? source.flatMap { try lostDefinitions(in: $0, restore, survey, isNew: isNew) } : nil
+            try replacesCluster
+            ? source.flatMap { try lostDefinitions(in: $0, restore, survey, options, isNew: isNew) } : nil
         // The lost cluster may not have got over an earlier loss.
         let inherited = options.namesTime ? [] : archived?.table.dataLosses.filter { !facts.losses.contains($0) } ?? []
         for loss in inherited + losses { restore.add(loss, from: source) }
@@ -94,7 +95,13 @@ extension RemoteCluster {
     }
 
     /// Returns those of the cluster that these nodes replace.
-    private func lostDefinitions(in source: any RecoverySource, _ restore: RestorePlan, _ survey: Survey, isNew: Bool)
+    private func lostDefinitions(
+        in source: any RecoverySource,
+        _ restore: RestorePlan,
+        _ survey: Survey,
+        _ options: RecoveryOptions,
+        isNew: Bool
+    )
         throws -> ClusterDefinitions?
     {
         if isNew, survey.isRefusedByArchive, try source.grows(withinSeconds: 2 + archiveIntervalSeconds()) {
@@ -103,7 +110,7 @@ extension RemoteCluster {
             )
         }
         return try restore.states.max { $0.logicalTime < $1.logicalTime }.flatMap {
-            try source.definitions(of: $0, isForeign: survey.isRefusedByArchive)
+            try source.definitions(of: $0, isForeign: survey.isRefusedByArchive || options.namesSource)
         }
     }
 
@@ -248,10 +255,14 @@ extension RemoteCluster {
         // A new cluster needs a moment to find out whose archive it has.
         _ = try poll(forSeconds: 20) {
             survey = try self.survey()
-            guard survey.keyCount > 0 || survey.archiveFailure == nil else { return false }
+            guard survey.keyCount > 0 || !survey.uncoveredSlots.isEmpty || survey.archiveFailure == nil else {
+                return false
+            }
             return survey.isRefusedByArchive || !survey.owners.allSatisfy { $0.info["archive_status"] == "starting" }
         }
-        if survey.keyCount == 0, let failure = survey.archiveFailure, !options.namesSource {
+        if survey.keyCount == 0, survey.uncoveredSlots.isEmpty, let failure = survey.archiveFailure,
+            !options.namesSource
+        {
             throw AdminError(
                 "The cluster has no keys, and cannot find out whose archive it has. \(failure) Nothing was changed. Run the "
                     + "command again when the nodes reach their store, or name a backup with --from FOLDER."
