@@ -73,7 +73,9 @@ extension Ownership {
     /// Returns the first claim to slots of a shard by a primary that has neither its log nor got them by a move.
     func replacement(of history: ShardHistory) -> Replacement? {
         guard let last = history.lastClaim, let root = history.timelines.first else { return nil }
-        let adoption = takeovers.lastAdoption.map(\.time).flatMap { $0 > last.origin.time ? $0 : nil }
+        // The timelines of a recovered cluster begin before its adoption, and count from their takeovers on.
+        let start = history.timelines.compactMap(takeovers.start).reduce(last.origin.time, max)
+        let adoption = takeovers.lastAdoption.map(\.time).flatMap { $0 > start ? $0 : nil }
         let own = breaks.filter { $0.former == root && $0.slots.overlaps(last.claim.owned) }
         guard adoption != nil || !own.isEmpty else { return nil }
         return laterClaims(than: history).compactMap { note, timeline -> Replacement? in
