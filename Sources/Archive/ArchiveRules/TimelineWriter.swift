@@ -22,16 +22,16 @@ package struct TimelineWriter: Sendable {
     package private(set) var origin: TimelineOrigin?
     /// See `Note.owner`.
     package private(set) var owner: String
-    /// Since when the log lacks a note.
+    /// The logical time since which the log lacks a note; nil if it lacks none.
     package private(set) var noteDueTime: Int64? = 0
     private let databaseCount: Int
     private var serial: Int64 = 0
     private var archivedOffset: Int64 = 0
     private var definitionsTime: Int64 = 0
 
-    /// That of the timeline that this node writes.
+    /// The beginning of the timeline that this node writes.
     private var beginning = Beginning.otherData
-    /// That of the next timeline, unless it continues the `lineage`.
+    /// The beginning of the next timeline, unless that timeline continues the `lineage`.
     private var nextBeginning = Beginning.otherData
     /// The shard of the timeline that this node has followed; nil if it is not known, or if the node has led since.
     private var followedShard: ShardID?
@@ -50,7 +50,7 @@ package struct TimelineWriter: Sendable {
     private var predecessor: (timeline: TimelineID, end: Int64)?
     /// The timeline that it has followed before a promotion with changes that the log lacks.
     private var abandoned: (timeline: TimelineID, end: Int64)?
-    /// For the next note.
+    /// The nodes that the next note names as the sources of new slots.
     private var donors: Set<UInt64> = []
     /// Whether the node was promoted, and has begun no timeline since.
     private var isPromoted = false
@@ -219,7 +219,7 @@ package struct TimelineWriter: Sendable {
     }
 }
 
-/// What the cluster says about the slots of a node.
+/// The slots of a node, as the cluster reports them.
 package struct Holdings: Sendable {
     package var claim = Claim()
     package var isPrimary = true

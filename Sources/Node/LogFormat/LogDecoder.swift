@@ -38,7 +38,7 @@ package final class LogDecoder {
     package private(set) var database: Int?
     /// Whether the changes and records since the last MULTI still wait for their EXEC.
     package private(set) var isInMulti = false
-    /// Those with which the next commands were written.
+    /// The settings with which the next commands were written.
     package private(set) var settings: ReplaySettings
     package let assumedSettings: ReplaySettings
     private let (input, requests) = (InputBuffer(), RequestBatch())

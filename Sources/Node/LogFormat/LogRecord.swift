@@ -1,4 +1,4 @@
-// What a PING carries in the replication stream, the append-only file and the archive. Redis and Valkey ignore it.
+// The records that a PING carries in the replication stream, the append-only file and the archive. Redis and Valkey ignore them.
 //
 // Each record begins with the name of its kind. The type of its content has the layout of the rest.
 
@@ -25,7 +25,7 @@ package enum LogRecord: Sendable {
     case transaction(Record)
     /// The indexes of a cluster, as in nodes.conf.shared. Only the append-only file has this record.
     case definitions([UInt8])
-    /// Whose data the file has. The replication stream does not have this record.
+    /// The shard and the timeline of the data in a file. The replication stream does not have this record.
     case position(PositionRecord)
     /// The content is damaged, or from a newer version. Each reader decides whether it can go on without it.
     case unreadable(Kind)

@@ -23,7 +23,7 @@ package struct Ownership: Sendable {
         /// The note with which the new owner has claimed the slots, and its timeline.
         package let note: Note
         package let timeline: TimelineID
-        /// That of the note, or that of the takeover from which on the timeline counts.
+        /// The time of the note. If the timeline counts only from a later takeover, this is the time of that takeover.
         package let time: Int64
         /// The family that had the slots before.
         package let former: TimelineID
@@ -34,12 +34,12 @@ package struct Ownership: Sendable {
         let slots: SlotSet
         let note: Note
         let timeline: TimelineID
-        /// That of the note, or that of the takeover from which on the timeline counts.
+        /// The time of the note. If the timeline counts only from a later takeover, this is the time of that takeover.
         let time: Int64
     }
 
     package private(set) var takeovers: Takeovers
-    /// Those of each timeline, in the order of their serials. Each has a provenance, and one cause for each slot.
+    /// The notes of each timeline, in the order of their serials. Each has a provenance, and one cause for each slot.
     package private(set) var notes: [TimelineID: [Note]] = [:]
     /// The oldest first.
     package private(set) var breaks: [Break] = []

@@ -10,7 +10,7 @@ internal import ApusTransactions
 /// One command, or the content of a MULTI.
 struct LogGroup {
     var end: LogPoint
-    /// That of the note that applies.
+    /// The serial of the note that applies.
     var serial: Int64
     var changes: [FeedChange] = []
     var intent: TransactionID?

@@ -14,7 +14,7 @@ internal import Synchronization
 /// Thread: the cluster's.
 struct RecoveryKeeper {
     private var watch: RecoveryWatch
-    /// The last one that the workers were told.
+    /// The last lowered quorum that the workers were told.
     private var loweredQuorum: Int?
 
     /// Must run before the node loads its files.

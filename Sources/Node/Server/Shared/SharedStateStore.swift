@@ -9,7 +9,7 @@ package import Synchronization
 package final class SharedStateStore: Sendable {
     /// The newest table.
     package let table = Mutex(SharedTable())
-    /// Those of the table, for the findings.
+    /// The losses that the table records. The findings read them here.
     package let dataLosses = Mutex<[DataLoss]>([])
     /// The client whose change of users is under way. It gets its reply even if it has deleted its own user.
     package let caller = Mutex<Int64?>(nil)

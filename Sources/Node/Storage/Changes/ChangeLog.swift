@@ -47,7 +47,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         var caches: DatabaseMask = []
         /// The shard whose data the node holds.
         var shard: ShardID?
-        /// The last one that the append-only file has.
+        /// The last position record that the append-only file has.
         var filedRecord = PositionRecord()
         /// Whether a replica must check that record when it next knows its position.
         var mayOweRecord = false

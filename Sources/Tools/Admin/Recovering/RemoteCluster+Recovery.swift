@@ -94,7 +94,7 @@ extension RemoteCluster {
         return change
     }
 
-    /// Returns those of the cluster that these nodes replace.
+    /// Returns the definitions of the cluster that these nodes replace.
     private func lostDefinitions(
         in source: any RecoverySource,
         _ restore: RestorePlan,

@@ -6,13 +6,13 @@ internal import ApusCoordination
 
 struct RestorePlan: Sendable {
     private(set) var slots: SlotSet
-    /// Those of them whose present keys stay.
+    /// The closed slots whose present keys stay.
     private(set) var partialSlots: SlotSet
     /// None if the slots go on empty.
     private(set) var states: [SourceState] = []
     /// The losses that the run ends.
     private(set) var losses: [DataLoss] = []
-    /// Those that the source cannot undo. They stay for a later run, so that they keep no other shard down.
+    /// The losses that the source cannot undo. They stay for a later run, so that they keep no other shard down.
     private(set) var deferredLosses: [(loss: DataLoss, reason: String)] = []
 
     /// - Parameters:
