@@ -16,69 +16,6 @@ internal import Synchronization
 
 /// Thread: any. Its lock is taken after those of partitions, and before that of the append-only file's buffer.
 package final class ChangeLog: ChangeRecorder, Sendable {
-    private struct State {
-        var history = ReplicationHistory()
-        /// All blocks but the last are full. Their capacities may differ after a change of `backlogByteCount`.
-        var blocks: [ChangeBlock] = []
-        /// The offset after the last byte.
-        var end: Int64 = 0
-        /// The database that the stream has selected.
-        var database = 0
-        /// Whether the next change begins with SELECT, because a replica may have selected another database.
-        var mustSelect = true
-        /// Whether changes are kept for replicas.
-        var isKept = false
-        /// Whether the changes come from a primary. They are then appended as they were received.
-        var followsPrimary = false
-        /// Whether the append-only file is on.
-        var isFileOn = false
-        /// The number of running slot migrations.
-        var migrationCount = 0
-        /// The offset that each replica needs next, by the number of its client.
-        var readers: [Int64: Int64] = [:]
-        var backlogByteCount = 1 << 20
-        /// When more bytes than this are kept for a slow replica, the replica is disconnected.
-        var limit = 256 << 20
-
-        var marker: (any ChangeMarker)?
-        /// That of the `ReplaySettings`.
-        var settingsRecord: [UInt8]?
-        var unlogged = UnloggedChanges()
-        var caches: DatabaseMask = []
-        /// The shard whose data the node holds.
-        var shard: ShardID?
-        /// The last position record that the append-only file has.
-        var filedRecord = PositionRecord()
-        /// Whether a replica must check that record when it next knows its position.
-        var mayOweRecord = false
-
-        var timeline: UInt64 { isKept ? marker?.timeline(at: end, in: history) ?? 0 : 0 }
-        var positionRecord: PositionRecord { PositionRecord(shard: shard, timeline: timeline, history: history.id) }
-
-        /// Whether anything needs the changes.
-        var isNeeded: Bool { isKept || isFileOn || migrationCount > 0 }
-
-        /// The position after the last change, for the append-only file; nil if it is not known. On a replica, the file gets
-        /// a change before the log does.
-        var position: AOFPosition? {
-            guard isKept, !followsPrimary else { return nil }
-            return AOFPosition(history: history.id, offset: end, database: database)
-        }
-
-        /// The log must have the byte at `offset`.
-        func block(containing offset: Int64) -> ChangeBlock {
-            var (low, high) = (0, blocks.count - 1)
-            while low < high {
-                let middle = (low + high) / 2
-                if blocks[middle].end <= offset { low = middle + 1 } else { high = middle }
-            }
-            return blocks[low]
-        }
-
-        /// Removes the readers, too. Until their workers disconnect them, they would store new bytes under the old id.
-        mutating func branch(to new: ReplicationHistory) { (history, readers) = (new, [:]) }
-    }
-
     package enum Reading {
         /// Bytes of a block, to be sent next.
         case part(ChangeBlock, Range<Int>)
@@ -231,7 +168,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         state.withLock { state in
             guard state.isFileOn, state.followsPrimary else { return }
             let position = AOFPosition(history: state.history.id, offset: state.end, database: state.database)
-            if state.mayOweRecord { filePositionRecord(endingAt: position, &state) }
+            if state.filing.mayOweRecord { filePositionRecord(endingAt: position, &state) }
             file.mark(position)
         }
     }
@@ -302,22 +239,22 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     /// The offset is 0 while no log is kept.
     package var position: DataPosition {
-        state.withLock { DataPosition(shard: $0.shard, timeline: $0.timeline, offset: $0.isKept ? $0.end : 0) }
+        state.withLock { DataPosition(shard: $0.filing.shard, timeline: $0.timeline, offset: $0.isKept ? $0.end : 0) }
     }
 
     /// The data are those of this shard from now on.
     package func adopt(shard: ShardID?) {
         state.withLock { state in
-            (state.shard, state.mayOweRecord) = (shard, true)
+            (state.filing.shard, state.filing.mayOweRecord) = (shard, true)
             // A record without a position would cost a replica its partial resynchronization after a restart.
             if !state.followsPrimary || shard == nil { filePositionRecord(endingAt: state.position, &state) }
         }
     }
 
     private func filePositionRecord(endingAt position: AOFPosition?, _ state: inout State) {
-        state.mayOweRecord = false
-        guard state.isFileOn, case let record = state.positionRecord, record != state.filedRecord else { return }
-        state.filedRecord = record
+        state.filing.mayOweRecord = false
+        guard state.isFileOn, let record = state.filing.takeRecord(timeline: state.timeline, history: state.history.id)
+        else { return }
         ChangeGroup.command([Array("PING".utf8), record.encoded]).withBytes {
             file.record(Changes(bytes: $0, firstDatabase: 0, lastDatabase: 0), endingAt: position)
         }
@@ -360,7 +297,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         case .unloggedChange: noteLocalChange()
         case .mark:
             let marker = state.withLock { state in
-                state.mayOweRecord = true
+                state.filing.mayOweRecord = true
                 return state.marker
             }
             marker?.follow(record: record)
@@ -541,7 +478,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package func follow(_ id: String, at offset: Int64, snapshot: LoadingStatus?, _ executor: Executor) {
         state.withLock { state in
             if snapshot != nil || state.end != offset { state.marker?.didJump(from: state.end, to: offset) }
-            state.mayOweRecord = true
+            state.filing.mayOweRecord = true
             if let snapshot {
                 (state.blocks, state.history) = ([], ReplicationHistory(id: id))
                 (state.readers, state.database) = ([:], snapshot.streamDatabase)
@@ -584,7 +521,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             guard state.followsPrimary else { return }
             state.branch(to: state.history.branched(at: state.end))
             (state.followsPrimary, state.mustSelect) = (false, true)
-            if state.shard != state.filedRecord.shard { filePositionRecord(endingAt: state.position, &state) }
+            if state.filing.hasNewShard { filePositionRecord(endingAt: state.position, &state) }
             guard state.unlogged.exist else { return }
             state.marker?.didChangeOutsideLog(at: state.end, isPromotion: true)
             resumeMarker(state)
@@ -599,8 +536,9 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     /// Switches the append-only file on or off. All partitions must be locked.
     package func recordToFile(_ isOn: Bool, _ executor: Executor) {
         let isNeeded = state.withLock { state in
+            state.isFileOn = isOn
             // The file begins with a base, which has the record.
-            (state.isFileOn, state.filedRecord) = (isOn, state.positionRecord)
+            _ = state.filing.takeRecord(timeline: state.timeline, history: state.history.id)
             return state.isNeeded
         }
         executor.record(to: isNeeded ? self : nil)
