@@ -11,6 +11,7 @@ from advice import Shop, covers
 from archives import moment
 from gateways import TAGS, is_error
 from recommended import Recommended, kill
+from test_archive_history import WrongClock
 from wire import Wire, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
@@ -195,6 +196,74 @@ def test_new_nodes_become_the_same_cluster_and_survive_their_own_loss(start, tmp
     assert cluster.gateway("FCALL", "one", 0) == 1 and cluster.gateway("FT.DICTDUMP", "brands") == [b"apus"]
     assert cluster.gateway("FT.SEARCH", "books", "swift", "NOCONTENT") == [1, b"book:1"]
     assert "cannot be restored" in cluster.archive.run("verify", "--to", while_empty, code=1).stderr
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_new_nodes_can_keep_their_configuration(start, tmp_path, is_lost):
+    cluster = Recommended(start, tmp_path, 0)
+    assert cluster.gateway("ACL", "SETUSER", "later", "on", ">secret") == "OK"
+    assert cluster.gateway("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu") == "OK"
+    assert cluster.gateway("FT.CREATE", "books", "PREFIX", 1, "book:", "SCHEMA", "title", "TEXT") == "OK"
+    cluster.store("old")
+    kill(*cluster.nodes)
+    for path in cluster.archive.objects("definitions") if is_lost else []:
+        path.unlink()
+    cluster.start_all()
+    if is_lost:
+        assert "Pass --keep-configuration" in cluster.run("recover", "--yes", code=1).stderr
+
+    done = cluster.run("recover", "--yes", "--keep-configuration")
+
+    assert ("indexes may be missing" in done.stdout + done.stderr) == is_lost
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
+    assert is_lost or cluster.gateway("FT._LIST") == ["books"]
+    assert logs_in(cluster, "app", cluster.password("app")) and not logs_in(cluster, "later", "secret")
+    assert cluster.call(cluster.nodes[0], "CONFIG", "GET", "maxmemory-policy")[1] == b"noeviction"
+
+
+def test_a_lost_shard_returns_without_the_definitions_of_the_archive(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    assert cluster.gateway("FT.CREATE", "books", "PREFIX", 1, "{b}:", "SCHEMA", "title", "TEXT") == "OK"
+    assert cluster.gateway("HSET", "{b}:1", "title", "swift") == 1
+    cluster.store("old")
+    kill(*cluster.shard("{b}"))
+    for path in cluster.archive.objects("definitions"):
+        path.write_bytes(b"damaged")
+
+    cluster.run("recover", "--yes")
+
+    assert cluster.gateway("FT.SEARCH", "books", "swift", "NOCONTENT") == [1, b"{b}:1"]
+
+
+def test_the_plan_warns_of_missing_objects_and_tells_the_age(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 0)
+    cluster.store("old")
+    early = cluster.archive.objects("log")
+    cluster.store("missing")
+    missing = set(cluster.archive.objects("log")).difference(early)
+    cluster.store("new")
+    kill(*cluster.nodes)
+    for path in missing:
+        path.unlink()
+    cluster.start_all()
+    clock = WrongClock(tmp_path)
+    clock.set(3 * 3600)
+
+    plan = tool.run("recover", "--node", cluster.nodes[0], *cluster.login, "--yes", **clock.environment).stdout
+
+    assert "objects before it are missing. `apus archive verify` names them" in plan and "are 3 hours old" in plan
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
+
+
+def test_a_replica_goes_on_with_a_warning_if_the_archive_is_gone(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 1)
+    cluster.store("old")
+    kill(cluster.shard("{b}")[0], cluster.shard("{c}")[0])
+
+    done = cluster.run("recover", "--yes", "--from", f"file://{tmp_path}/elsewhere")
+
+    assert "may have newer data than the nodes, but cannot be read" in done.stdout + done.stderr
+    assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3
 
 
 def test_new_nodes_without_their_store_do_not_pass_for_a_healthy_cluster(start, tmp_path):

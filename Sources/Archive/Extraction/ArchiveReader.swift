@@ -2,13 +2,13 @@
 
 package import ApusAdmin
 package import ApusArchive
-package import ApusCluster
+internal import ApusCluster
 package import ApusConfiguration
 internal import ApusProtocol
 internal import ApusSystem
 internal import ApusTransactions
 
-package struct ArchiveReader {
+package struct ArchiveReader: Sendable {
     /// Wall times that can be restored, in Unix milliseconds.
     package struct Window: Encodable, Sendable, CustomStringConvertible {
         package let from: Int64
@@ -29,25 +29,23 @@ package struct ArchiveReader {
     let reporter: any Reporter
     private(set) var catalog: Catalog
     private(set) var clock: WallClock
-    /// Before this logical time, the catalog trusts the inventory that the nodes have written.
-    private var horizon: Int64
-    private let slots: SlotSet?
-    /// Those of other shards, which complete the open intents of the slots.
+    /// Before its horizon, it trusts the inventory that the nodes have written.
+    private var inventory: Inventory
+    /// Only these are restored; nil for all.
+    private var slots: SlotSet?
+    /// The decisions of other shards, which complete the open intents of the slots.
     var laterDecisions: [TransactionID: CommitDecision] = [:]
-    /// Whether an extraction tells the operator how to bring the shared settings back.
-    var namesSettings = true
+    /// A recovery brings the settings back by itself, and needs the keys also if the definitions are lost.
+    var isForRecovery = false
     /// The bad objects that were met so far. The catalog leaves them out.
     package private(set) var faults: [ArchiveError] = []
     package var space = ScratchSpace()
     /// The `rename-command` lines for a log of 1.2, which does not name them.
     package var renamings: [(old: String, new: String)] = []
 
-    /// - Parameters:
-    ///   - slots: only these are restored; nil for all.
-    ///   - listsAll: false to list only the newest objects, and later those that are needed.
+    /// - Parameter listsAll: false to list only the newest objects, and later those that are needed.
     package init(
         _ settings: ArchiveSettings,
-        slots: SlotSet? = nil,
         listsAll: Bool,
         attemptCount: Int = 8,
         _ reporter: any Reporter
@@ -60,10 +58,17 @@ package struct ArchiveReader {
         else {
             throw ArchiveError("\(settings.url) has no archive.")
         }
-        (self.archive, self.slots, self.reporter) = (archive, slots, reporter)
-        let inventory = try (listsAll ? nil : archive.inventory()) ?? Inventory()
-        catalog = try Self.catalog(of: archive, after: inventory, slots: slots, faults: &faults)
-        (clock, horizon) = (WallClock(catalog), inventory.horizon)
+        (self.archive, self.reporter) = (archive, reporter)
+        inventory = try (listsAll ? nil : archive.inventory()) ?? Inventory()
+        try inventory.listNew(of: archive, faults: &faults)
+        catalog = inventory.catalog()
+        clock = WallClock(catalog)
+    }
+
+    /// Restores only these slots from now on. It does not ask the store.
+    mutating func select(_ slots: SlotSet?) {
+        (self.slots, catalog) = (slots, inventory.catalog(of: slots))
+        clock = WallClock(catalog)
     }
 
     package var windows: [Window] {
@@ -101,12 +106,27 @@ package struct ArchiveReader {
     /// Says why the archive has newer log than it can restore; nil if it has not.
     package var shortfall: String? {
         let end = catalog.windows.last?.upperBound ?? 0
-        guard catalog.endsWithHole || catalog.lastTime - end > Self.lagMilliseconds else { return nil }
+        // The log of other slots goes on after a shard is lost.
+        let lastTime: Int64? =
+            if let slots {
+                catalog.timelines.values.filter {
+                    $0.lastTime > end && $0.notes.last?.claim.slots.overlaps(slots) != false
+                        && catalog.hasHole(in: $0.id)
+                }.map(\.lastTime).max()
+            } else { catalog.endsWithHole || catalog.lastTime - end > Self.lagMilliseconds ? catalog.lastTime : nil }
         let cause =
             !catalog.hasBase
             ? "its first snapshot is not uploaded yet, or is missing"
             : catalog.endsWithHole ? "objects before it are missing" : "the log of some slots is missing"
-        return "The archive has log until \(WallTime(catalog.wallTime(at: catalog.lastTime))), but \(cause)."
+        return lastTime.map { "The archive has log until \(WallTime(catalog.wallTime(at: $0))), but \(cause)." }
+    }
+
+    /// Returns the cut of a logical time with the names of its log; nil if the time cannot be restored.
+    mutating func resolvedCut(at time: Int64) throws -> Cut? {
+        if let cut = try catalog.cut(at: time).flatMap(archive.resolve) { return cut }
+        guard inventory.horizon > 0 else { return nil }
+        try listAll()
+        return try resolvedCut(at: time)
     }
 
     /// Restores a time. After a bad object, it tries an older base.
@@ -114,21 +134,16 @@ package struct ArchiveReader {
     /// - Parameter path: nil to discard the result.
     package mutating func extract(_ wanted: ArchiveTime, into path: String?) throws -> BackupManifest {
         // An object that has arrived late may add times to those of the inventory.
-        if horizon > 0, (try? logicalTime(of: wanted)) == nil { try listAll() }
+        if inventory.horizon > 0, (try? logicalTime(of: wanted)) == nil { try listAll() }
         let time = try logicalTime(of: wanted)
         let moment = WallTime(catalog.wallTime(at: time))
         if case .latest = wanted {
             if let shortfall { reporter.note("Warning: \(shortfall)") }
             reporter.note("The latest time is \(moment).")
         }
-        while let summary = catalog.cut(at: time) {
-            guard let cut = try archive.resolve(summary) else {
-                guard horizon > 0 else { break }
-                try listAll()
-                continue
-            }
+        while let cut = try resolvedCut(at: time) {
             var writer = CutWriter(cut, catalog, archive, reporter, space: space, renamings: renamings)
-            (writer.laterDecisions, writer.namesSettings) = (laterDecisions, namesSettings)
+            (writer.laterDecisions, writer.isForRecovery) = (laterDecisions, isForRecovery)
             do {
                 let manifest = try writer.write(into: path.map(BackupFolder.init))
                 for fault in faults { reporter.note("Warning: \(fault) This time does not need it.") }
@@ -182,22 +197,10 @@ package struct ArchiveReader {
     }
 
     private mutating func listAll() throws {
-        catalog = try Self.catalog(of: archive, after: Inventory(), slots: slots, faults: &faults)
-        (clock, horizon) = (WallClock(catalog), 0)
-    }
-
-    private static func catalog(
-        of archive: Archive,
-        after known: Inventory,
-        slots: SlotSet?,
-        faults: inout [ArchiveError]
-    ) throws
-        -> Catalog
-    {
-        var inventory = known
-        try inventory.listLog(of: archive, without: faults)
-        try inventory.listRest(of: archive, faults: &faults)
-        return inventory.catalog(of: slots)
+        var all = Inventory()
+        try all.listNew(of: archive, faults: &faults)
+        inventory = all
+        select(slots)
     }
 
     package func logicalTime(of wanted: ArchiveTime) throws -> Int64 {
@@ -239,5 +242,12 @@ package struct ArchiveReader {
                 separator: " "
             )
         )
+    }
+}
+
+extension Inventory {
+    fileprivate mutating func listNew(of archive: Archive, faults: inout [ArchiveError]) throws {
+        try listLog(of: archive, without: faults)
+        try listRest(of: archive, faults: &faults)
     }
 }

@@ -29,8 +29,8 @@ extension ArchiveSource {
 
     /// A log also grows by marks and heartbeats, which are no reason to give up a copy.
     package func hasChanges(in state: SourceState, after position: ShardCopy) throws -> Bool {
-        let reader = try open(state.slots)
-        guard let cut = try reader.catalog.cut(at: state.logicalTime).flatMap(reader.archive.resolve),
+        var reader = try open(state.slots)
+        guard let cut = try reader.resolvedCut(at: state.logicalTime),
             let legs = cut.parts.first(where: { !$0.slots.isEmpty })?.route.legs
         else { return false }
         guard
@@ -51,41 +51,25 @@ extension ArchiveSource {
 
     /// The keys may be those of an earlier time. The users are the newest, so that no revoked password returns.
     package func definitions(of state: SourceState, isForeign: Bool) throws -> ClusterDefinitions? {
-        let reader = try open(state.slots)
+        var reader = try open(state.slots)
         let adoptions = try reader.archive.takeovers().names.filter { $0.timeline == 0 }
         let end = adoptions.first { $0.time > state.logicalTime }?.time
-        guard isForeign || end != nil,
-            let cut = try reader.catalog.cut(at: state.logicalTime).flatMap(reader.archive.resolve)
-        else { return nil }
+        guard isForeign || end != nil, let cut = try reader.resolvedCut(at: state.logicalTime) else { return nil }
         let ancestors = Set(cut.parts.flatMap(\.route.legs).map(\.timeline.id))
         let timelines = reader.catalog.timelines.values.filter { ancestors.contains($0.id) || $0.lastTime > cut.time }
-        var (users, table) = ([UInt8]?.none, SharedTable())
+        var (users, all) = ([UInt8]?.none, [Definitions]())
         for timeline in timelines.sorted(by: { ($0.lastTime, $0.id) > ($1.lastTime, $1.id) }) {
-            guard let definitions = try newestDefinitions(of: timeline, in: reader.archive) else { continue }
-            guard let entries = SharedTable(file: definitions.sharedTable)?.entries else {
-                throw ArchiveError("The definitions of the archive are from a newer version of Apus.")
+            var names = timeline.definitions
+            // A note tells of the newest object, so that its loss gives a warning.
+            if let note = timeline.notes.last, note.definitionsTime > names.last?.time ?? 0 {
+                names.append(ObjectName(.definitions, of: timeline.id, at: note.definitionsTime))
             }
-            table.merge(entries)
+            guard let definitions = try reader.archive.newestDefinitions(among: names, reporter) else { continue }
+            all.append(definitions)
             // A later cluster that has adopted the archive too early has only the users of its files.
             if users == nil, timeline.lastTime <= end ?? .max { users = definitions.users }
         }
-        guard let users else {
-            throw ArchiveError(
-                "The archive has lost its users and settings. Pass --keep-configuration to restore only the data."
-            )
-        }
-        return ClusterDefinitions(users: users, table, try placement(at: cut, in: reader.archive))
-    }
-
-    private func newestDefinitions(of timeline: ArchivedTimeline, in archive: Archive) throws -> Definitions? {
-        for name in timeline.definitions.reversed() {
-            do { return try archive.read(name).withBytes(Definitions.init) } catch let error as ArchiveError
-                where error.badObject != nil
-            {
-                reporter.note("Warning: \(error) Some users and settings may be older than the keys.")
-            }
-        }
-        return nil
+        return try ClusterDefinitions(users: users, SharedTable(merging: all), placement(at: cut, in: reader.archive))
     }
 
     private func placement(at cut: Cut, in archive: Archive) throws -> Placement? {
@@ -97,18 +81,5 @@ extension ArchiveSource {
             }
         }
         return newest?.placement
-    }
-}
-
-extension ArchiveReader {
-    /// Says why some slots cannot be restored to the end of their log; nil if they can.
-    func shortfall(of slots: SlotSet, after time: Int64) -> String? {
-        let broken = catalog.timelines.values.filter {
-            $0.lastTime > time && $0.notes.last?.claim.slots.overlaps(slots) == true && catalog.hasHole(in: $0.id)
-        }
-        return broken.map(\.lastTime).max().map {
-            "The archive has log of these slots until \(WallTime(catalog.wallTime(at: $0))), but objects before it are "
-                + "missing or damaged. `apus archive verify` names them. If they can be brought back, do that first."
-        }
     }
 }

@@ -9,12 +9,15 @@ internal import ApusProtocol
 internal import ApusSystem
 package import ApusTransactions
 internal import Glibc
+internal import Synchronization
 
-package struct ArchiveSource: RecoverySource {
+package final class ArchiveSource: RecoverySource {
     private let settings: ArchiveSettings
     let wanted: ArchiveTime
     private let space: ScratchSpace
     let reporter: any Reporter
+    /// The last listing of the store. A failure is kept, too, so that a plan waits only once for a store that is gone.
+    private let listing = Mutex<Result<ArchiveReader, any Error>?>(nil)
 
     package init(_ settings: ArchiveSettings, at wanted: ArchiveTime, _ space: ScratchSpace, _ reporter: any Reporter) {
         (self.settings, self.wanted, self.space, self.reporter) = (settings, wanted, space, reporter)
@@ -59,12 +62,17 @@ package struct ArchiveSource: RecoverySource {
         if parts.count == 1, let leg = parts[0].route.legs.last {
             state.position = ShardCopy(timeline: leg.timeline.id, offset: leg.offsets.upperBound)
         }
-        if case .latest = wanted, limit == .max { state.shortfall = reader.shortfall(of: slots, after: time) }
+        if case .latest = wanted, limit == .max {
+            state.shortfall = reader.shortfall.map {
+                "\($0) `apus archive verify` names them. If they can be brought back, do that first."
+            }
+        }
         return (state, parts.map(\.slots))
     }
 
     package func transactions(of state: SourceState, open records: [Record]) throws -> LostTransactions {
-        var search = TransactionSearch(in: try open(state.slots), for: state, open: records)
+        // The other shards have uploaded more since the states were chosen.
+        var search = TransactionSearch(in: try open(state.slots, listsAgain: true), for: state, open: records)
         var found = try search.run()
         guard case let others = SlotSet(0..<slotCount).subtracting(state.slots), !others.isEmpty else { return found }
         let times = state.logicalTime..<max(state.logicalTime, state.lossTime ?? .max)
@@ -75,8 +83,8 @@ package struct ArchiveSource: RecoverySource {
     package func withBackup(of state: SourceState, _ transactions: LostTransactions, _ body: (String) throws -> Void)
         throws
     {
-        var reader = try open(state.slots)
-        (reader.space, reader.laterDecisions, reader.namesSettings) = (space, transactions.decisions, false)
+        var reader = try open(state.slots, listsAgain: true)
+        (reader.space, reader.laterDecisions, reader.isForRecovery) = (space, transactions.decisions, true)
         let (folder, descriptor) = try lockFolder(named: "apus-recovery-\(getuid())-\(reader.archive.id.hexText)")
         defer { close(descriptor) }
         func empty() { try? Files.forEachName(in: folder) { Files.remove("\(folder)/\($0)") } }
@@ -107,7 +115,7 @@ package struct ArchiveSource: RecoverySource {
     }
 
     package func grows(withinSeconds seconds: Int) throws -> Bool {
-        let reader = try open(nil)
+        let reader = try open(nil, listsAgain: true)
         return try poll(forSeconds: seconds) {
             var isLonger = false
             try reader.archive.list("log", from: reader.catalog.lastTime + 1) { _ in
@@ -118,7 +126,12 @@ package struct ArchiveSource: RecoverySource {
         }
     }
 
-    func open(_ slots: SlotSet?) throws -> ArchiveReader {
-        try ArchiveReader(settings, slots: slots, listsAll: false, reporter)
+    func open(_ slots: SlotSet?, listsAgain: Bool = false) throws -> ArchiveReader {
+        let known = listsAgain ? nil : listing.withLock { $0 }
+        let result = known ?? Result { try ArchiveReader(settings, listsAll: false, reporter) }
+        listing.withLock { $0 = result }
+        var reader = try result.get()
+        if slots != nil { reader.select(slots) }
+        return reader
     }
 }

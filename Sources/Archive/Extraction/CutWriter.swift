@@ -15,8 +15,8 @@ internal import Synchronization
 
 struct CutWriter {
     var laterDecisions: [TransactionID: CommitDecision] = [:]
-    /// See `ArchiveReader.namesSettings`.
-    var namesSettings = true
+    /// See `ArchiveReader.isForRecovery`.
+    var isForRecovery = false
     private let archive: Archive
     private let catalog: Catalog
     private let cut: Cut
@@ -53,13 +53,7 @@ struct CutWriter {
     /// - Parameter folder: nil to discard the files.
     mutating func write(into folder: BackupFolder?) throws -> BackupManifest {
         let definitions = try cut.parts.map(definitions)
-        var table = SharedTable()
-        for file in definitions.map(\.sharedTable) {
-            guard let entries = SharedTable(file: file)?.entries else {
-                throw ArchiveError("The indexes of the archive are from a newer version of Apus.")
-            }
-            _ = table.merge(entries)
-        }
+        let table = try SharedTable(merging: definitions.compactMap(\.self))
         // A slot that moves key by key goes into the file of its source.
         let moved = try cut.parts.filter { !$0.importing.isEmpty }.map { try movedKeys(of: $0) }
         let (parts, wallTime) = (cut.parts.filter { !$0.slots.isEmpty }, wallTime)
@@ -72,7 +66,8 @@ struct CutWriter {
                 for (slots, keys) in moved where slots.overlaps(part.slots) {
                     try node.load { try keys.withBytes($0.append) }
                 }
-                try node.adopt(table)
+                // Without a table, the indexes of the base stay.
+                if definitions.contains(where: { $0 != nil }) { try node.adopt(table) }
                 keyCount = node.dump(part.slots, aliveAt: wallTime, hasDefinitions: true) { file.write($0) }
             }
             reporter.note("Shard \(index + 1) of \(parts.count) has \(counted(keyCount, "key")).")
@@ -86,11 +81,11 @@ struct CutWriter {
             )
         }
         var manifest = BackupManifest(unixMilliseconds: wallTime, shards: shards)
-        if let users = zip(cut.parts, definitions).first(where: { !$0.0.slots.isEmpty })?.1.users {
+        if let users = zip(cut.parts, definitions).first(where: { !$0.0.slots.isEmpty })?.1?.users {
             try folder?.add(users: users, to: &manifest)
         }
         try folder?.complete(with: manifest)
-        if namesSettings, folder != nil, parts.reduce(0, { $0 + $1.slots.count }) == slotCount {
+        if !isForRecovery, folder != nil, parts.reduce(0, { $0 + $1.slots.count }) == slotCount {
             noteSettings(in: table)
         }
         return manifest
@@ -223,14 +218,15 @@ struct CutWriter {
         return (node, intents.values.sorted { $0.since < $1.since })
     }
 
-    private func definitions(of part: Cut.Part) throws -> Definitions {
+    private func definitions(of part: Cut.Part) throws -> Definitions? {
         let timelines = part.route.legs.map(\.timeline)
         let wanted = ObjectName(
             .definitions,
             of: timelines[timelines.count - 1].id,
             at: max(part.note.definitionsTime, part.route.base.time)
         )
-        var name = timelines.flatMap { $0.definitions.filter { $0.time <= cut.time } }.last ?? wanted
+        let names = timelines.flatMap { $0.definitions.filter { $0.time <= cut.time } }
+        var name = names.last ?? wanted
         if name.time < wanted.time {
             // A replica has the log of its primary, but not this object.
             if catalog.timelines.values.contains(where: { $0.origin?.parent == wanted.timeline }),
@@ -243,7 +239,11 @@ struct CutWriter {
                 name = wanted
             }
         }
-        return try archive.read(name).withBytes(Definitions.init)
+        guard isForRecovery else { return try archive.read(name).withBytes(Definitions.init) }
+        return try archive.newestDefinitions(
+            among: names.filter { $0 != name && $0.time >= part.route.base.time } + [name],
+            reporter
+        )
     }
 }
 

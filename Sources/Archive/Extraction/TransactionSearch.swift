@@ -15,7 +15,7 @@ struct TransactionSearch {
     /// An intent is at most so much older than its decision.
     private static let marginMilliseconds: Int64 = 120_000
 
-    private let reader: ArchiveReader
+    private var reader: ArchiveReader
     private let state: SourceState
     private var found: LostTransactions
     /// The transactions that were decided within the state, so that it has all their lost parts.
@@ -30,9 +30,9 @@ struct TransactionSearch {
     }
 
     mutating func run() throws -> LostTransactions {
-        guard state.slots.count < slotCount,
-            let cut = try reader.catalog.cut(at: state.logicalTime).flatMap(reader.archive.resolve)
-        else { return found }
+        guard state.slots.count < slotCount, let cut = try reader.resolvedCut(at: state.logicalTime) else {
+            return found
+        }
         let start = max(0, cut.time - Self.marginMilliseconds)
         for leg in try reader.archive.log(
             of: Array(reader.catalog.timelines.values),

@@ -16,9 +16,7 @@ struct BackupUsers: Sendable {
     init(_ file: [UInt8]) {
         roles = RoleList(file: file)
         roleNames = roles.names
-        lines = file.split(separator: UInt8(ascii: "\n")).filter { $0.starts(with: "user ".utf8) }.map {
-            $0.split(separator: UInt8(ascii: " ")).dropFirst().map(Array.init)
-        }.filter { !$0.isEmpty }
+        lines = ACLFile.lines(of: "user", in: file)
     }
 
     /// Returns nil if the backup has none.

@@ -12,18 +12,16 @@ package struct RoleList: Sendable {
     private var held: [[UInt8]: [String]] = [:]
 
     package init(file: [UInt8]) {
-        for line in file.split(separator: UInt8(ascii: "\n")) {
-            let words = line.split(separator: UInt8(ascii: " ")).map { [UInt8]($0) }
-            guard words.count > 1 else { continue }
-            if words[0].text == "role" {
-                rules[words[1].text] = words.dropFirst(2).filter { $0.text != "alldbs" }
-            } else if let list = words.dropFirst(2).last(where: { $0.starts(with: "role=".utf8) }) {
-                held[words[1]] = list.text.dropFirst(5).split(separator: ",").map(String.init)
-            }
+        for line in ACLFile.lines(of: "role", in: file) {
+            rules[line[0].text] = line.dropFirst().filter { $0.text != "alldbs" }
+        }
+        for line in ACLFile.lines(of: "user", in: file) {
+            guard let list = line.dropFirst().last(where: { $0.starts(with: "role=".utf8) }) else { continue }
+            held[line[0]] = list.text.dropFirst(5).split(separator: ",").map(String.init)
         }
     }
 
-    init(_ list: Reply) { self.init(file: list.elements.flatMap { ($0.bytes ?? []) + [UInt8(ascii: "\n")] }) }
+    init(_ list: Reply) { self.init(file: ACLFile.bytes(of: list)) }
 
     package var names: [String] { rules.keys.sorted() }
 

@@ -15,18 +15,13 @@ struct ServerSettings {
     /// because their defaults differ from those of Redis.
     private static let directivePatterns = ["ts-*", "bf-*", "cf-*", "search-default-dialect", "search-min-prefix"]
 
-    /// Servers of different versions list or omit these rules, with the same meaning.
-    private static let impliedRules: Set<Substring> = [
-        "sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs",
-    ]
-
     init(of connection: Connection) throws {
         let replies = try connection.pipeline(
             [["ACL", "LIST"]] + Self.directivePatterns.map { ["CONFIG", "GET", $0] }
         )
         let lines = replies[0].elements.map { $0.text.split(separator: " ") }.filter { $0.count > 1 && $0[0] == "user" }
         roles = RoleList(replies[0])
-        let rules = lines.map { (String($0[1]), Set($0.dropFirst(2)).subtracting(Self.impliedRules)) }
+        let rules = lines.map { (String($0[1]), Set($0.dropFirst(2)).subtracting(ACLFile.impliedRules)) }
         users = replies[0].error == nil ? Dictionary(rules) { $1 } : nil
         for reply in replies.dropFirst() { directives.merge(reply.fields.mapValues { $0.text.lowercased() }) { $1 } }
     }
@@ -36,7 +31,7 @@ struct ServerSettings {
 
     /// - Parameter user: its name and its rules.
     func has(user: [Substring]) -> Bool {
-        users?[String(user[0])] == Set(user.dropFirst()).subtracting(Self.impliedRules)
+        users?[String(user[0])] == Set(user.dropFirst()).subtracting(ACLFile.impliedRules)
     }
 
     /// Sentences about all that the nodes of a cluster lack.

@@ -15,19 +15,21 @@ package struct ClusterDefinitions: Sendable {
         "masteruser", "primaryuser",
     ]
 
+    let hasUsers: Bool
     let users: Declarations
     let roles: Declarations
     let table: SharedTable
     /// Nil for an archive of version 1.2.
     let placement: Placement?
 
-    /// - Parameter file: the users of one node. The table is newer, and replaces them.
-    package init(users file: [UInt8], _ table: SharedTable, _ placement: Placement?) {
+    /// - Parameter file: the users of one node; nil if they are lost. The table is newer, and replaces them.
+    package init(users file: [UInt8]?, _ table: SharedTable, _ placement: Placement?) {
         func declarations(_ word: String, _ kind: SharedKey.Kind) -> Declarations {
-            Self.declarations(word, in: file).merging(table.values(of: kind).mapValues { $0.map(Self.words) }) { $1 }
+            Self.declarations(word, in: file ?? []).merging(table.values(of: kind).mapValues { $0.map(ACLFile.words) })
+            { $1 }
         }
         (users, roles) = (declarations("user", .user), declarations("role", .role))
-        (self.table, self.placement) = (table, placement)
+        (self.table, self.placement, hasUsers) = (table, placement, file != nil)
     }
 
     /// Only those that were shared. The others are in the files.
@@ -40,13 +42,6 @@ package struct ClusterDefinitions: Sendable {
 
     /// Reads the lines of an ACL file or of ACL LIST that begin with `word`.
     static func declarations(_ word: String, in file: [UInt8]) -> Declarations {
-        let lines = file.split(separator: UInt8(ascii: "\n")).map { words([UInt8]($0)) }.filter {
-            $0.count > 1 && $0[0].text == word
-        }
-        return Dictionary(lines.map { ($0[1], Array($0.dropFirst(2))) }) { $1 }
-    }
-
-    private static func words(_ line: [UInt8]) -> [[UInt8]] {
-        line.split(separator: UInt8(ascii: " ")).map { [UInt8]($0) }
+        Dictionary(ACLFile.lines(of: word, in: file).map { ($0[0], Array($0.dropFirst())) }) { $1 }
     }
 }

@@ -29,12 +29,13 @@ struct Damage {
     let survey: Survey
     let shards: [Shard]
     var writeQuorum: Int
+    let ranks: ShardCopy.Ranks
 
     /// - Parameters:
     ///   - shardIDs: see `RecoveryFacts.shards`.
     ///   - ranks: those of the archive's timelines.
     init(_ survey: Survey, writeQuorum: Int, shardIDs: [NodeID: String] = [:], ranks: ShardCopy.Ranks = [:]) {
-        (self.survey, self.writeQuorum) = (survey, writeQuorum)
+        (self.survey, self.writeQuorum, self.ranks) = (survey, writeQuorum, ranks)
         // The last view of a replaced primary may still have its slots.
         let served = survey.owners.filter(\.isUp).reduce(into: SlotSet()) { $0.formUnion($1.line.slots) }
         let owners = survey.owners.filter { $0.isUp || !$0.line.slots.subtracting(served).isEmpty }

@@ -25,9 +25,6 @@ struct DefinitionPlan: Sendable {
         let purpose: String
     }
 
-    /// Servers list or omit these rules, with the same meaning.
-    private static let impliedRules: Set = ["sanitize-payload", "skip-sanitize-payload", "resetchannels", "alldbs"]
-
     /// Nil if it is right already.
     let placement: Placement?
     let settings: [String: String]
@@ -136,7 +133,7 @@ struct DefinitionPlan: Sendable {
     private static func isSame(_ one: [[UInt8]]?, _ other: [[UInt8]]?) -> Bool {
         // The order of the rules for commands matters, and that of the passwords does not.
         func normalized(_ rules: [[UInt8]]) -> [String] {
-            let words = rules.map(\.text).filter { !impliedRules.contains($0) }
+            let words = rules.map(\.text).filter { !ACLFile.impliedRules.contains($0[...]) }
             return words.filter { $0.hasPrefix("#") }.sorted() + words.filter { !$0.hasPrefix("#") }
         }
         return one.map(normalized) == other.map(normalized)

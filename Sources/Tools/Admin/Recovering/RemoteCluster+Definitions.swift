@@ -8,9 +8,10 @@ internal import ApusSystem
 
 extension RemoteCluster {
     func plan(for wanted: ClusterDefinitions, _ survey: Survey) throws -> DefinitionPlan {
+        guard wanted.hasUsers else { throw refusal("The archive has lost its users and settings.") }
         let connection = try connection(to: entry)
         var present = DefinitionPlan.Present()
-        present.users = try connection.call("ACL", "LIST").elements.flatMap { ($0.bytes ?? []) + [UInt8(ascii: "\n")] }
+        present.users = ACLFile.bytes(of: try connection.call("ACL", "LIST"))
         present.placement = survey.placement
         for name in wanted.settings.keys {
             present.settings[name] = try connection.call("CONFIG", "GET", name).fields[name]?.text
@@ -37,7 +38,9 @@ extension RemoteCluster {
     func place(_ placement: Placement) throws {
         let list = "\(DatabaseRanges(placement.databases))"
         let reply = try connection(to: entry).attempt("CONFIG", "SET", Directive.placementName, list)
-        if let error = reply.error { throw refusal("\(Directive.placementName) \(list.debugDescription)", error) }
+        if let error = reply.error {
+            throw refusal("The new nodes refuse \(Directive.placementName) \(list.debugDescription): \(error)")
+        }
         guard try poll(forSeconds: 15, { try survey().placement == placement }) else {
             throw AdminError("The cluster has not taken its \(Directive.placementName).")
         }
@@ -52,7 +55,7 @@ extension RemoteCluster {
         }
         for request in plan.userRequests {
             guard let error = try failure(of: request) else { continue }
-            throw refusal("\(request.title) \(Key(database: 0, name: request.words[2]))", error)
+            throw refusal("The new nodes refuse \(request.title) \(Key(database: 0, name: request.words[2])): \(error)")
         }
         // One value may need another, and other machines may rule one out. That must not keep the keys away.
         let settings = plan.settings.sorted(by: <).map { [$0, $1].map(\.requestBytes) }
@@ -73,7 +76,7 @@ extension RemoteCluster {
         }
     }
 
-    private func refusal(_ subject: String, _ error: String) -> AdminError {
-        AdminError("The new nodes refuse \(subject): \(error) Pass --keep-configuration to restore only the data.")
+    private func refusal(_ text: String) -> AdminError {
+        AdminError("\(text) Pass --keep-configuration to restore only the data.")
     }
 }

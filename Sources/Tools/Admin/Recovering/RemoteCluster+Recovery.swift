@@ -42,24 +42,12 @@ extension RemoteCluster {
             return try nothingToRecover(found, options)
         }
         let gone = isNew ? SlotSet(0..<slotCount) : try lostSlots(found, after: begun, losses)
-        let source = try open(
-            options,
-            for: losses.reduce(into: gone) { $0.formUnion($1.slots) },
-            found,
-            after: begun
-        )
-        var damage = Damage(
-            survey,
-            writeQuorum: found.writeQuorum,
-            shardIDs: facts.shards,
-            ranks: (try? source?.ranks()) ?? [:]
-        )
+        let missing = losses.reduce(into: gone) { $0.formUnion($1.slots) }
+        let source = try open(options, for: missing, found, after: begun)
+        let ranks = ranks(in: source, isNeeded: !missing.isEmpty, reporter)
+        var damage = Damage(survey, writeQuorum: found.writeQuorum, shardIDs: facts.shards, ranks: ranks)
         var restore = try RestorePlan(gone: gone, damage, after: begun, keepsTime: !options.namesTime, from: source)
-        let replacesCluster =
-            isNew || begun?.slots.count == slotCount && (begun?.nodes.isEmpty == true || survey.isRefusedByArchive)
-        let archived =
-            try replacesCluster
-            ? source.flatMap { try lostDefinitions(in: $0, restore, survey, options, isNew: isNew) } : nil
+        let archived = try lostDefinitions(in: source, restore, survey, options, after: begun, isNew: isNew)
         // The lost cluster may not have got over an earlier loss.
         let inherited = options.namesTime ? [] : archived?.table.dataLosses.filter { !facts.losses.contains($0) } ?? []
         for loss in inherited + losses { restore.add(loss, from: source) }
@@ -71,9 +59,7 @@ extension RemoteCluster {
         damage.writeQuorum = definitions?.settings["replica-write-quorum"].flatMap { Int($0) } ?? damage.writeQuorum
         let plan = RecoveryPlan(damage, lostSlots: restore.slots, partialSlots: restore.partialSlots)
         guard !plan.shards.isEmpty else { throw AdminError("No node can take the slots. Start new nodes first.") }
-        let healthy = plan.shards.filter { $0.former?.slots.subtracting(restore.slots).isEmpty == false }
-        let open = try healthy.flatMap { try records(of: $0.primary) }
-        let unarchivedNodes = try restore.time == 0 ? [] : unarchived(among: healthy, reporter)
+        let (transactions, unarchivedNodes) = try lostTransactions(of: plan, restore, in: source, reporter)
         let run = RecoveryRun(
             cluster: self,
             options: options,
@@ -83,9 +69,7 @@ extension RemoteCluster {
             begun: begun,
             isNew: isNew,
             source: source,
-            transactions: try restore.states.isEmpty
-                ? [LostTransactions(of: restore.slots, open: open)]
-                : restore.states.compactMap { try source?.transactions(of: $0, open: open) },
+            transactions: transactions,
             definitions: definitions,
             unarchivedNodes: unarchivedNodes
         )
@@ -94,16 +78,27 @@ extension RemoteCluster {
         return change
     }
 
-    /// Returns the definitions of the cluster that these nodes replace.
+    /// - Parameter isNeeded: whether keys must come from the source. A later question then reports its failure.
+    private func ranks(in source: (any RecoverySource)?, isNeeded: Bool, _ reporter: any Reporter) -> ShardCopy.Ranks {
+        do { return try source?.ranks() ?? [:] } catch {
+            if !isNeeded {
+                reporter.note("Warning: the archive may have newer data than the nodes, but cannot be read. \(error)")
+            }
+            return [:]
+        }
+    }
+
+    /// Returns the definitions of the cluster that these nodes replace; nil if they replace none.
     private func lostDefinitions(
-        in source: any RecoverySource,
+        in source: (any RecoverySource)?,
         _ restore: RestorePlan,
         _ survey: Survey,
         _ options: RecoveryOptions,
+        after begun: RecoveryJournal?,
         isNew: Bool
-    )
-        throws -> ClusterDefinitions?
-    {
+    ) throws -> ClusterDefinitions? {
+        let goesOn = begun?.slots.count == slotCount && (begun?.nodes.isEmpty == true || survey.isRefusedByArchive)
+        guard let source, isNew || goesOn else { return nil }
         if isNew, survey.isRefusedByArchive, try source.grows(withinSeconds: 2 + archiveIntervalSeconds()) {
             throw AdminError(
                 "The former cluster still writes into \(source.title), so it is not lost. Nothing was changed."
@@ -158,12 +153,25 @@ extension RemoteCluster {
         return source
     }
 
-    /// Lets the shards that are left upload their last transactions, and returns the primaries that have not.
-    private func unarchived(among shards: [RecoveryPlan.Shard], _ reporter: any Reporter) throws -> [Survey.Node] {
-        var wait = ArchiveWait(self)
-        let living = shards.filter { $0.former?.hasPrimary == true }.map(\.primary)
-        let (late, unknown) = try wait.run(forSeconds: 3, isPatient: false, reporter) { living }
-        return late + unknown + shards.filter { $0.former?.hasPrimary == false }.compactMap(\.former?.owner)
+    /// Lets the shards that are left upload their last transactions, and also returns the primaries that have not.
+    private func lostTransactions(
+        of plan: RecoveryPlan,
+        _ restore: RestorePlan,
+        in source: (any RecoverySource)?,
+        _ reporter: any Reporter
+    ) throws -> ([LostTransactions], unarchived: [Survey.Node]) {
+        let shards = plan.shards.filter { $0.former?.slots.subtracting(restore.slots).isEmpty == false }
+        let open = try shards.flatMap { try records(of: $0.primary) }
+        guard let source, !restore.states.isEmpty else {
+            return ([LostTransactions(of: restore.slots, open: open)], [])
+        }
+        var (wait, unarchived) = (ArchiveWait(self), [Survey.Node]())
+        if restore.time != 0 {
+            let living = shards.filter { $0.former?.hasPrimary == true }.map(\.primary)
+            let (late, unknown) = try wait.run(forSeconds: 3, isPatient: false, reporter) { living }
+            unarchived = late + unknown + shards.filter { $0.former?.hasPrimary == false }.compactMap(\.former?.owner)
+        }
+        return (try restore.states.map { try source.transactions(of: $0, open: open) }, unarchived)
     }
 
     /// The value of a directive on the entry node.

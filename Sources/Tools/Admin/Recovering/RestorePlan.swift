@@ -26,7 +26,9 @@ struct RestorePlan: Sendable {
         keepsTime: Bool,
         from source: (any RecoverySource)?
     ) throws {
-        let newer = damage.shards.filter { !$0.slots.overlaps(gone) }.compactMap { source?.newerState(of: $0) }
+        let newer = damage.shards.filter { !$0.slots.overlaps(gone) }.compactMap {
+            source?.newerState(of: $0, damage.ranks)
+        }
         let outdated = newer.reduce(into: SlotSet()) { $0.formUnion($1.slots) }
         slots = gone
         slots.formUnion(outdated)
@@ -65,10 +67,10 @@ struct RestorePlan: Sendable {
 
 extension RecoverySource {
     /// Returns the state of a shard if that has changes which its best copy lacks. A source that fails has none.
-    fileprivate func newerState(of shard: Damage.Shard) -> SourceState? {
+    fileprivate func newerState(of shard: Damage.Shard, _ ranks: ShardCopy.Ranks) -> SourceState? {
         guard !shard.hasPrimary, let copy = shard.copies.first.map(ShardCopy.init(of:)),
             let states = try? states(of: shard.slots, until: 0), states.count == 1,
-            let position = states[0].position, let ranks = try? ranks(), position.isAhead(of: copy, ranks),
+            let position = states[0].position, position.isAhead(of: copy, ranks),
             (try? hasChanges(in: states[0], after: copy)) == true
         else { return nil }
         return states[0]
