@@ -235,21 +235,33 @@ def test_a_lost_shard_returns_without_the_definitions_of_the_archive(start, tmp_
     assert cluster.gateway("FT.SEARCH", "books", "swift", "NOCONTENT") == [1, b"{b}:1"]
 
 
-def test_the_plan_warns_of_missing_objects_and_tells_the_age(start, tmp_path):
+@pytest.mark.parametrize("is_in_inventory", [False, True])
+def test_the_plan_warns_of_missing_objects_and_tells_the_age(start, tmp_path, monkeypatch, is_in_inventory):
+    clock = WrongClock(tmp_path)
+    monkeypatch.setenv("LD_PRELOAD", clock.environment["LD_PRELOAD"])
     cluster = Recommended(start, tmp_path, 0)
     cluster.store("old")
     early = cluster.archive.objects("log")
     cluster.store("missing")
     missing = set(cluster.archive.objects("log")).difference(early)
     cluster.store("new")
+    if is_in_inventory:
+        # A new inventory covers all objects that are older than a minute.
+        for node in cluster.nodes:
+            node.stop()
+        for name in ("inventory", "report"):
+            (cluster.archive.path / name).unlink(missing_ok=True)
+        clock.set(600)
+        for node in cluster.nodes:
+            node.start()
+        wait_for((cluster.archive.path / "inventory").exists, 30)
     kill(*cluster.nodes)
     for path in missing:
         path.unlink()
-    cluster.start_all()
-    clock = WrongClock(tmp_path)
     clock.set(3 * 3600)
+    cluster.start_all()
 
-    plan = tool.run("recover", "--node", cluster.nodes[0], *cluster.login, "--yes", **clock.environment).stdout
+    plan = cluster.run("recover", "--yes").stdout
 
     assert "objects before it are missing. `apus archive verify` names them" in plan and "are 3 hours old" in plan
     assert cluster.gateway("MGET", *TAGS) == [b"old"] * 3

@@ -27,6 +27,10 @@ package final class ArchiveSource: RecoverySource {
 
     package func states(of slots: SlotSet, until limit: Int64) throws -> [SourceState] {
         guard !slots.isEmpty else { return [] }
+        // The inventory of the nodes may name objects that are gone. The reader then lists the whole store.
+        var reader = try open(slots)
+        _ = try reader.resolvedCut(at: state(of: slots, until: limit).0.logicalTime)
+        listing.withLock { $0 = .success(reader) }
         let (whole, parts) = try state(of: slots, until: limit)
         // Shards that fail together end within one interval. A common time keeps their transactions whole.
         var later = SlotSet()
@@ -131,7 +135,7 @@ package final class ArchiveSource: RecoverySource {
         let result = known ?? Result { try ArchiveReader(settings, listsAll: false, reporter) }
         listing.withLock { $0 = result }
         var reader = try result.get()
-        if slots != nil { reader.select(slots) }
+        reader.select(slots)
         return reader
     }
 }
