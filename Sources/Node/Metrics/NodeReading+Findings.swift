@@ -60,6 +60,7 @@ extension NodeReading {
             (.commentAsSecret, configuration.clusterSecretFileContent.mistakenComment != nil),
             (.unfinishedRecovery, takesWrites && !configuration.recovery.isEmpty),
             (.lostData, hasLostData(conditions.slotMap)),
+            (.dataSetAside, node.storage.foldersAside.withLock { !$0.isEmpty }),
             (.loweredQuorum, takesWrites && configuration.replicaWriteQuorum < configuration.configuredWriteQuorum),
             (.contendedKeys, core.isClusterEnabled && !core.transactions.contendedKeys(at: now).isEmpty),
             (.misplacedKeys, node.placement.hasMisplacedKeys),

@@ -51,6 +51,8 @@ package final class Storage: @unchecked Sendable {
     let snapshotPoller: Poller
     /// Wakes the disk thread.
     let diskPoller: Poller
+    /// The folders of `StrayFiles` that a cluster node still has.
+    package let foldersAside = Mutex<[String]>([])
     package let incompleteFiles = IncompleteFiles()
     /// The pause after each key in a snapshot, in microseconds.
     let saveDelay = Atomic<Int>(0)

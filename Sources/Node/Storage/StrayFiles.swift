@@ -1,4 +1,4 @@
-// Keeps the data files that a cluster node would misuse or overwrite, because it has lost another of its files.
+// Keeps the data files that a node would misuse or overwrite, because it has lost another of its files.
 //
 // They may be the only copy of a shard. So the start moves them into a folder `set-aside-<Unix seconds>` in `dir`, before
 // it saves nodes.conf or loads anything. A start that is interrupted here finds the same state again.
@@ -10,16 +10,20 @@ internal import ApusProtocol
 package import ApusSystem
 internal import Glibc
 
-/// The caller must have locked nodes.conf.
+/// The caller must have its ports, and in a cluster the lock of nodes.conf.
 package struct StrayFiles {
     package struct Failure: Error { package let text: String }
 
     private static let folderPrefix = "set-aside-"
+    private static let manifestAdvice =
+        "Write it with the line `file NAME seq 1 type b` for the newest base, and `file NAME seq NUMBER type i` for each "
+        + "increment since then, the oldest first."
 
     private let configuration: Configuration
     private let rules: RDBReadingRules
     private let log: Log
     private var logFolder: String { AppendOnlyFile.folder(configuration) }
+    private var manifestPath: String { "\(logFolder)/\(AOFManifest.name(for: configuration.appendFileName))" }
     private var sharedPath: String { SharedStateFile(configuration).path }
     private var logParts: [String] {
         names(in: logFolder).filter { !$0.hasSuffix(".manifest") }.map { "\(logFolder)/\($0)" }
@@ -70,11 +74,8 @@ package struct StrayFiles {
             Files.size("\(configuration.directory)/\(configuration.appendFileName)") > 0
                 || !parts.contains(where: mayHaveKeys)
         else {
-            let manifest = "\(logFolder)/\(AOFManifest.name(for: configuration.appendFileName))"
             throw Failure(
-                text:
-                    "\(logFolder) has data, but \(manifest) is missing or empty. Write it with the line `file NAME seq 1 type b` "
-                    + "for the newest base, and `file NAME seq NUMBER type i` for each increment since then, the oldest first. "
+                text: "\(logFolder) has data, but \(manifestPath) is missing or empty. \(Self.manifestAdvice) "
                     + "If a replica has taken over, or the archive has the data, you can move the folder away instead."
             )
         }
@@ -87,10 +88,55 @@ package struct StrayFiles {
         )
     }
 
-    /// Logs the remedy for each folder that this or an earlier start has made. Returns whether there is one.
-    package func reportKeptData() -> Bool {
+    /// Without its manifest, a new append-only file would overwrite the parts of the former one.
+    package func keepPartsWithoutManifest() throws(Failure) {
+        guard Files.size(manifestPath) <= 0 else { return }
+        // Other servers may use the same folder with another `appendfilename`.
+        let prefix = "\(logFolder)/\(configuration.appendFileName)."
+        let parts = logParts.filter { $0.hasPrefix(prefix) && $0.dropFirst(prefix.count).count { $0 == "." } == 2 }
+        guard parts.contains(where: mayHaveKeys) else { return }
+        let folder = try setAside(parts, under: configuration.appendFolderName)
+        log.warning(
+            "\(logFolder) has data, but \(manifestPath) is missing or empty. The server has moved the parts to \(folder), "
+                + "and starts without them. To load them there, give them a manifest. \(Self.manifestAdvice)"
+        )
+    }
+
+    /// Whether the files that the node would load lack changes that it has synced. No crash causes that.
+    package var lacksSyncedChanges: Bool {
+        guard configuration.isAppendOnly, let end = SyncedEnd(beside: logFolder) else { return false }
+        if let text = Files.read(manifestPath), !text.isEmpty {
+            return (try? text.withBytes { try AOFManifest(parsing: $0) }).map { end.isBeyond($0, in: logFolder) }
+                == true
+        }
+        // A file that an operator has just put here is newer than the note.
+        let noteTime = Files.modificationTime(SyncedEnd.path(beside: logFolder)) ?? .min
+        return Files.size("\(configuration.directory)/\(configuration.appendFileName)") <= 0
+            && Files.modificationTime(configuration.dumpPath) ?? .max < noteTime
+            && (configuration.archive.url.isEmpty || isBesideLog(configuration.dumpPath))
+    }
+
+    /// For a node whose archive has later data. A recovery could not tell the outdated keys from those that clients write.
+    ///
+    /// - Parameter consentPath: the file with which an operator chooses the data of this node.
+    package func keepOutdatedData(consentPath: String) throws(Failure) {
+        let files = [configuration.dumpPath, "\(configuration.directory)/\(configuration.appendFileName)"]
+        guard (files + logParts).contains(where: { !$0.hasSuffix("/") && Files.modificationTime($0) != nil }) else {
+            return
+        }
+        let folder = try setAside(files + [logFolder])
+        log.warning(
+            "The data files of this node are cut or old, and the archive has later data. The node has moved them to "
+                + "\(folder), and starts without them. To go on with these files instead, stop the node, move them back, "
+                + "and create the file \(consentPath)."
+        )
+    }
+
+    /// Logs the remedy for each folder that this or an earlier start has made, and returns these folders.
+    package func reportKeptData() -> [String] {
         let folders = names(in: configuration.directory).filter { $0.hasPrefix(Self.folderPrefix) }
-        for folder in folders.map({ "\(configuration.directory)/\($0)" }) {
+            .map { "\(configuration.directory)/\($0)" }.filter(Files.isFolder)
+        for folder in folders {
             let hasLog =
                 Files.isFolder("\(folder)/\(configuration.appendFolderName)")
                 || Files.size("\(folder)/\(configuration.appendFileName)") > 0
@@ -108,7 +154,7 @@ package struct StrayFiles {
                     + "move the folder out of \(configuration.directory) and restart it."
             )
         }
-        return !folders.isEmpty
+        return folders
     }
 
     private func names(in folder: String) -> [String] {
@@ -152,15 +198,16 @@ package struct StrayFiles {
     }
 
     /// Moves those of the paths that exist into a new folder, and returns that folder.
-    private func setAside(_ paths: [String]) throws(Failure) -> String {
+    private func setAside(_ paths: [String], under subfolder: String? = nil) throws(Failure) -> String {
         var number = Clock.unixMilliseconds() / 1000
         var folder: String { "\(configuration.directory)/\(Self.folderPrefix)\(number)" }
         while Files.isFolder(folder) { number += 1 }
+        let place = subfolder.map { "\(folder)/\($0)" } ?? folder
         do throws(SystemError) {
-            try Files.makeFolder(folder)
+            for path in [folder, place] { try Files.makeFolder(path) }
             // Without a `dbfilename`, the path of the RDB file is that of `dir`.
             for path in paths where !path.hasSuffix("/") && Files.modificationTime(path) != nil {
-                let target = "\(folder)/\(path.split(separator: "/").last ?? "")"
+                let target = "\(place)/\(path.split(separator: "/").last ?? "")"
                 if path == sharedPath {
                     // It lies beside nodes.conf, which may be on another file system.
                     try Files.move(path, to: target, copyingThrough: target + ".tmp")
@@ -171,12 +218,12 @@ package struct StrayFiles {
                 try Files.syncFolder(of: path)
             }
         } catch {
-            unsafe rmdir(folder)
+            for path in [place, folder] { unsafe rmdir(path) }
             throw Failure(
                 text: "This node has lost a part of its files, and cannot move its data files to \(folder): \(error). "
                     + "Move them out of \(configuration.directory) yourself, and start the node again."
             )
         }
-        return folder
+        return place
     }
 }

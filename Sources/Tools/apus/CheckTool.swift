@@ -43,7 +43,9 @@ enum CheckTool {
             let isLast = index == parts.count - 1
             let cut = contents(path).withBytes { check.check($0, name: name, as: part, isLast: isLast) }
             show(&check)
-            if let cut { carryOut(cut, path) }
+            guard let cut else { continue }
+            carryOut(cut, path)
+            if case .truncate = goal { SyncedEnd.remove(forLogFile: path) }
         }
         if !check.hasFailed { check.finish() }
         show(&check)
@@ -78,6 +80,7 @@ enum CheckTool {
                 }
             }
         }
+        SyncedEnd.remove(forLogFile: path)
         checkLog([path])
     }
 

@@ -39,6 +39,7 @@ package enum FindingKind: String, Sendable, Encodable {
     case commentAsSecret = "comment-as-secret"
     case unfinishedRecovery = "unfinished-recovery"
     case lostData = "lost-data"
+    case dataSetAside = "data-set-aside"
     case loweredQuorum = "lowered-quorum"
     case misplacedKeys = "misplaced-keys"
     case outdatedPlacement = "outdated-placement"
@@ -70,7 +71,7 @@ package enum FindingKind: String, Sendable, Encodable {
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
             .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby, .sickDisk,
-            .stallingProcess, .nearlyFull, .nearlyFullDatabase, .loweredQuorum:
+            .stallingProcess, .nearlyFull, .nearlyFullDatabase, .loweredQuorum, .dataSetAside:
             .warning
         }
     }

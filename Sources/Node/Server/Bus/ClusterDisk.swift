@@ -6,7 +6,7 @@ internal import Synchronization
 /// Thread: the cluster's submits and waits.
 final class ClusterDisk: Sendable {
     /// A job replaces a waiting one of its kind, so the queue is bounded.
-    enum Job: Sendable { case save, sync, probe, sharedState, closing, contact }
+    enum Job: Sendable { case save, sync, probe, sharedState, closing, contact, foldersAside }
 
     private struct State {
         var queue: [(job: Job, body: @Sendable () -> Void)] = []

@@ -198,6 +198,12 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
         requests.sendLateReplies()
         if file.hasReplacedFiles { disk.submit(.closing) { [file] in file.closeReplacedFiles() } }
         if tickCount % 20 == 0, source != nil { disk.submit(.contact) { [node] in node.noteContactOnDisk() } }
+        if tickCount % 20 == 10, case let folders = node.storage.foldersAside.withLock({ $0 }), !folders.isEmpty {
+            disk.submit(.foldersAside) { [node] in
+                let left = folders.filter(Files.isFolder)
+                node.storage.foldersAside.withLock { $0 = left }
+            }
+        }
         guard tickCount % 10 == 0 else { return }
         if keeper.saveFailure != nil, disk.hasFinished(.sharedState) { keeper.save(state.sharedTable, node.log) }
         if nodesKeeper.failure != nil || configuration.autopilot.isOn && tickCount % 40 == 0 { nodesKeeper.probe() }

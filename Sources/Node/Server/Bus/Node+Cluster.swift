@@ -162,6 +162,7 @@ extension Node {
                 )
                 state = ClusterState(restoring: saved, configuration: clusterConfiguration, random: random, at: now)
                 commitments = Commitments(state)
+                try keepOutdatedData(of: state, strayFiles, configuration)
                 log.notice("Node configuration loaded, I'm \(state.myself.id)")
                 state.yieldAfterRestart(trustsFiles: configuration.savesEachChange && storage.hasManifest)
                 replication.writeQuorum.isYielding = state.isYielding
@@ -171,7 +172,10 @@ extension Node {
                 state = ClusterState(configuration: clusterConfiguration, random: random, at: now)
                 log.notice("No cluster configuration found, I'm \(state.myself.id)")
             }
-            if strayFiles.reportKeptData() { state.noteDataAside() }
+            try strayFiles.keepPartsWithoutManifest()
+            let folders = strayFiles.reportKeptData()
+            storage.foldersAside.withLock { $0 = folders }
+            if !folders.isEmpty { state.noteDataAside() }
             state.restore(sharedState.table.withLock { $0 })
             return try ClusterThread(
                 node: self,
@@ -193,6 +197,22 @@ extension Node {
         } catch {
             throw Self.damage(of: path, (error as? NodesConfigurationError)?.text ?? "\(error)")
         }
+    }
+
+    /// Lets a node start empty if its archive has later data than its files, so that a recovery restores all keys.
+    private func keepOutdatedData(
+        of state: ClusterState,
+        _ files: StrayFiles,
+        _ configuration: Configuration
+    ) throws(StrayFiles.Failure) {
+        let consentPath = Archiver.consentPath(configuration)
+        guard Archiver.timeOfSpool(configuration) != nil, Files.modificationTime(consentPath) == nil,
+            !state.nodes[state.myself.replicaOf ?? .myself].slots.isEmpty
+        else { return }
+        // In a larger shard, the later log is usually that of a replica which has taken over.
+        let isAlone = state.myself.isPrimary && state.nodes.replicas(of: .myself).isEmpty
+        guard files.lacksSyncedChanges || isAlone && archiver.isAheadOfSpool(configuration) else { return }
+        try files.keepOutdatedData(consentPath: consentPath)
     }
 
     private static func damage(of path: String, _ reason: String) -> StartFailure {

@@ -24,6 +24,7 @@ struct RecoveryKeeper {
         guard configuration.keepsEachChange || !configuration.savePoints.isEmpty,
             !state.nodes[state.myself.replicaOf ?? .myself].slots.isEmpty,
             node.storage.timeOfFiles(configuration) == nil
+                || StrayFiles(configuration, node.storage.readingRules(configuration), node.log).lacksSyncedChanges
         else { return }
         state.record(watch.blankStart, at: now)
     }
@@ -60,7 +61,7 @@ struct RecoveryKeeper {
         state.record(changes, at: now)
         for (key, value) in changes where value.flatMap({ DataLoss(name: key.name, value: $0) }) != nil {
             node.log.warning(
-                "This shard has restarted without its data, and serves its slots empty. `apus cluster recover` brings "
+                "This shard has restarted without its data, or with a part of them. `apus cluster recover` brings "
                     + "the keys back from the archive or a backup"
             )
         }

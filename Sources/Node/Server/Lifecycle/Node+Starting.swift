@@ -46,7 +46,15 @@ extension Node {
         var configuration = configuration.current
         try adjustFileLimit(&configuration)
         try listenForClients(configuration, chosen)
-        if let cluster { try startClusterThread(cluster, configuration, chosen) }
+        if let cluster {
+            try startClusterThread(cluster, configuration, chosen)
+        } else {
+            let files = StrayFiles(configuration, storage.readingRules(configuration), log)
+            do throws(StrayFiles.Failure) { try files.keepPartsWithoutManifest() } catch {
+                guard !configuration.isAppendOnly else { throw StartFailure(error.text) }
+                log.warning(error.text)
+            }
+        }
         didListen()
         try startWorkers()
         guard migrationThread.start(lifecycle) else { throw StartFailure(lackingThread: "migration") }

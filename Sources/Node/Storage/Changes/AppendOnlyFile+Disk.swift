@@ -162,6 +162,7 @@ extension AppendOnlyFile {
         case .endRewrite(let base, let result): try endRewrite(base, result)
         case .deleteHistory: try deleteHistory()
         case .stop:
+            Files.remove(SyncedEnd.path(beside: folder))
             if disk.file >= 0 {
                 if fsync(disk.file) != 0 { noteFailedSync() }
                 close(disk.file)
@@ -173,6 +174,7 @@ extension AppendOnlyFile {
             noteSynced(max(syncedOffset, disk.writtenOffset), isDurable: hasAllChanges && !disk.waitsForBase)
         case .finish:
             if disk.file >= 0, fsync(disk.file) != 0 { return noteFailedSync() }
+            writeSyncedEnd()
             isFinished.store(true, ordering: .releasing)
         }
     }
@@ -219,6 +221,14 @@ extension AppendOnlyFile {
         // This comes first, because `noteSynced` releases the replies.
         if policy == .always { gatherChanges() }
         noteSynced(disk.writtenOffset, isDurable: policy != .never && !disk.owesSync)
+        if policy != .never, !disk.owesSync { writeSyncedEnd() }
+    }
+
+    private func writeSyncedEnd() {
+        guard storage.core.isClusterEnabled, disk.file >= 0, disk.unreliableSequence == nil, !disk.waitsForBase else {
+            return
+        }
+        SyncedEnd(sequence: disk.sequence, byteCount: disk.size).write(beside: folder)
     }
 
     /// Returns whether the sync has succeeded.

@@ -151,9 +151,15 @@ struct NodeCheck {
             )
         case .lostData:
             (
-                "serves slots that have lost their keys, because their shard has restarted without its data files.",
+                "serves slots that have lost their keys, because their shard has restarted without its data files, or with a part of them.",
                 "Run \(toolCall("recover")), with `--from FOLDER` if there is only a backup. It brings the lost keys "
                     + "back, and keeps the newer ones. With `--without-data`, it only ends this finding."
+            )
+        case .dataSetAside:
+            (
+                "has set data files aside at a start, in a folder `set-aside-*` of its `dir`.",
+                "If the cluster has their keys, delete the folder, or move it out of `dir`. Otherwise the log of the "
+                    + "node has the commands that import them."
             )
         case .loweredQuorum:
             (

@@ -39,6 +39,7 @@ extension RecoveryRun {
         if !states.isEmpty, plan.damage.survey.isRefusedByArchive {
             steps.append("Let the cluster continue its archive.")
         }
+        steps += copiesWithoutOriginal(in: plan.damage.survey).map { "Let \($0.address) continue the archive." }
         if states.isEmpty, !restore.losses.isEmpty {
             steps.append("Give up the keys of \(restore.lossSlots.summary) from before the restart of their shard.")
         }

@@ -91,12 +91,28 @@ extension RecoveryRun {
             }
         }
         if let definitions { try cluster.shareLibraries(of: definitions) }
+        for node in try copiesWithoutOriginal(in: target.survey()) {
+            try target.connection(to: node).call("CLUSTER", "RECOVERY", "ADOPT")
+        }
         guard survey.isRefusedByArchive || plan.damage.survey.isRefusedByArchive, !backups.isEmpty else { return }
         // The slots are still closed, so the archive gets no time at which the new nodes have stood empty.
         let facts = try RecoveryFacts(of: survey.witnesses, in: target)
         for node in survey.witnesses {
             let time: [any RequestWord] = facts.nodes.contains(node.id) ? [Int(facts.logicalTime)] : []
             try target.connection(to: node).call(Request(["CLUSTER", "RECOVERY", "ADOPT"] + time))
+        }
+    }
+
+    /// The primaries that the archive refuses because they have lost their spool, or have an old copy of it. If their
+    /// slots have log after the loss, the original still runs, and keeps the archive.
+    func copiesWithoutOriginal(in survey: Survey) -> [Survey.Node] {
+        guard let source, journal.time > 0, !options.namesTime, !options.namesSource else { return [] }
+        return survey.owners.filter { node in
+            guard node.info["archive_error"].hasPrefix("This node is a copy"),
+                let loss = restore.losses.last(where: { $0.slots.overlaps(node.line.slots) }),
+                let newest = try? source.states(of: loss.slots, until: 0)
+            else { return false }
+            return newest.allSatisfy { $0.logicalTime <= loss.logicalTime }
         }
     }
 
