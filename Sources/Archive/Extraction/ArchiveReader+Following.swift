@@ -11,6 +11,9 @@ internal import ApusStorage
 extension ArchiveReader {
     package var archiveID: UInt64 { archive.id }
 
+    /// The last logical time of which any shard has uploaded its log.
+    package var lastTime: Int64 { catalog.lastTime }
+
     package func feed(at cursor: FeedCursor) throws -> Feed { try Feed(archive, catalog, at: cursor, feedOptions) }
 
     /// The feed has exactly the changes that an extraction of this logical time lacks.
@@ -21,6 +24,15 @@ extension ArchiveReader {
     /// Throws a `FeedBreak` if the source has lost data between a cursor and a logical time.
     package func requireNoLoss(after cursor: FeedCursor, through time: Int64) throws {
         try feed(at: cursor).requireNoLoss(through: time, in: catalog)
+    }
+
+    /// Whether a failover or a restart has taken back changes that were made before a logical time.
+    package func hasTakenBackChanges(before time: Int64) throws -> Bool {
+        guard let summary = catalog.cut(at: time), case let feed = try feed(after: time), feed.isOnLostBranch,
+            let cut = try archive.resolve(summary)
+        else { return false }
+        try feed.noteCopy(of: cut, openIntents: [:])
+        return feed.hasLostChanges
     }
 
     /// Passes the data of a logical time to `output` as RDB files, with nil after each. They include the expired keys.

@@ -3,7 +3,7 @@
 // This type waits for the store, and has no clock. The types in `Rules` decide, and do no I/O.
 
 package import ApusArchive
-internal import ApusCluster
+package import ApusCluster
 package import ApusCommands
 package import ApusLogFormat
 internal import ApusProtocol
@@ -34,6 +34,11 @@ package final class Feed {
     package private(set) var isAtEnd = false
     /// The last time between two uploads of a shard.
     package private(set) var intervalMilliseconds: Int64 = 1000
+    /// Lets the feed go on without a shard whose log has ended. Transactions with that shard may then be incomplete. The
+    /// reader must pass a limit to `next`.
+    package var passesSilentShards = false
+    /// The slots of the shards that were passed, and the logical times at which their logs end.
+    package private(set) var silentShards: [TimelineID: (slots: SlotSet, time: Int64)] = [:]
     private let options: Options
     private var ownership: Ownership
     /// The primary of each timeline has run at least until then.
@@ -96,6 +101,13 @@ package final class Feed {
         }
     }
 
+    /// Whether a failover has taken back changes before the cursor, and not only marks.
+    package var hasLostChanges: Bool {
+        cursor.positions.contains {
+            ownership.fork(of: $0.reach, from: ownership.history(through: $0.next.timeline)).offset < $0.reach.offset
+        }
+    }
+
     package func seek(to cursor: FeedCursor) {
         assert(cursor.archiveID == archive.id)
         (self.cursor, mustRewind, isAtEnd) = (cursor, true, false)
@@ -136,7 +148,7 @@ package final class Feed {
         case .blocked(let cause): obstacle = cause
         }
         let step = end > cursor.time ? try take(through: end, builder) : nil
-        if step == nil, isAtEnd { try requireWayOn() }
+        if step == nil, isAtEnd, !passSilentShard() { try requireWayOn() }
         mustRewind = false
         return step
     }
@@ -174,6 +186,16 @@ package final class Feed {
             cursor: next,
             definitions: keeper.map { ObjectName(.definitions, of: $0.timeline, at: $0.note.definitionsTime) }
         )
+    }
+
+    /// Returns whether the feed goes on without the log that it has waited for.
+    private func passSilentShard() -> Bool {
+        guard passesSilentShards, let log = wantedLog, !log.isPassed, !log.hasHole, let claim = log.history.lastClaim
+        else { return false }
+        silentShards[log.timeline] = (claim.claim.slots, log.readTime)
+        log.pass()
+        (isAtEnd, obstacle) = (false, .horizon)
+        return true
     }
 
     /// Throws if the log that the next step needs will not come.
@@ -230,7 +252,7 @@ package final class Feed {
 
     private func moment(_ time: Int64, _ log: ShardLog) -> WallTime { WallTime(time + (log.skew ?? 0)) }
 
-    private static func text(of slots: SlotSet?) -> String {
+    package static func text(of slots: SlotSet?) -> String {
         let ranges = (slots ?? SlotSet(0..<slotCount)).description.split(separator: " ")
         return ranges.prefix(5).joined(separator: ", ") + (ranges.count > 5 ? " and more" : "")
     }
@@ -264,6 +286,15 @@ package final class Feed {
         if let reassignment { horizon.limit(to: reassignment.time, for: reassignment.slots) }
         (self.horizon, mustRewind) = (horizon, false)
         isAtEnd = hasListedAll && !isNew && before == logs.map(\.timeline) && wantedLog?.nextObjects().isEmpty != false
+    }
+
+    /// Returns the newest logical time of which any shard has uploaded its log.
+    package func findEnd() throws -> Int64 {
+        try archive.list("log", from: lastTimes.values.reduce(cursor.time, max)) { name in
+            lastTimes[name.timeline] = max(lastTimes[name.timeline] ?? 0, name.time)
+            return true
+        }
+        return lastTimes.values.reduce(cursor.time, max)
     }
 
     /// The log that the next step needs more of.

@@ -41,6 +41,14 @@ package struct FeedCursor: Equatable, Sendable, CustomStringConvertible {
 
     package var openIntents: Set<TransactionID> { Set(positions.flatMap(\.openIntents)) }
 
+    /// Returns a cursor with the same positions, whose feed lists the logs from an earlier time on. A shard that was passed
+    /// may still upload changes of that time.
+    package func listing(from earlier: Int64) -> FeedCursor {
+        var cursor = self
+        cursor.time = min(time, earlier)
+        return cursor
+    }
+
     /// Notes the intents that are open in a copy of the data at this time.
     mutating func noteCopy(openIntents: [TimelineID: Set<TransactionID>]) {
         for index in positions.indices {

@@ -40,6 +40,8 @@ struct Follow: ArchiveCommand {
         completion: .file()
     )
     var cursorFile: String?
+    @Flag(help: "With --to latest, print each shard to the end of its own log, also if another one has ended earlier.")
+    var eachShard = false
 
     /// The standard output has only the feed.
     func run() throws {
@@ -53,9 +55,16 @@ struct Follow: ArchiveCommand {
 
     func run(_ terminal: Terminal) throws {
         let end = try to.map { try read(time: $0, terminal) }
+        guard !eachShard || to?.lowercased() == "latest" else {
+            throw ValidationError("--each-shard needs --to latest.")
+        }
         let (feed, reader) = try open(terminal)
+        feed.passesSilentShards = eachShard
         // A time that the archive does not have yet is compared with the times of the steps.
-        let limit = end?.logicalTime ?? end.flatMap { $0.wallTime == nil ? nil : try? reader.logicalTime(of: $0) }
+        let limit =
+            eachShard
+            ? reader.lastTime
+            : end?.logicalTime ?? end.flatMap { $0.wallTime == nil ? nil : try? reader.logicalTime(of: $0) }
         var output = Output(FeedPrinter(format, matching: match.map { Array($0.utf8) }), cursorFile: cursorFile)
         try output.save(feed.cursor)
         var (advancedAt, remark, endCount) = (Clock.steadyMilliseconds(), "", 0)
@@ -94,7 +103,7 @@ struct Follow: ArchiveCommand {
             }
             usleep(UInt32(feed.pauseMilliseconds) * 1000)
         }
-        if case .latest = end, let shortfall = reader.shortfall { terminal.note("Warning: \(shortfall)") }
+        if case .latest = end, !eachShard, let shortfall = reader.shortfall { terminal.note("Warning: \(shortfall)") }
     }
 
     private func open(_ terminal: Terminal) throws -> (Feed, ArchiveReader) {

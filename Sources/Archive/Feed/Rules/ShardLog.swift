@@ -4,6 +4,7 @@ internal import ApusArchive
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusProtocol
+internal import ApusSystem
 internal import ApusTransactions
 
 final class ShardLog {
@@ -26,6 +27,8 @@ final class ShardLog {
     /// The first tick that had no room. From there on, the log is only searched for the ends of earlier transactions.
     private(set) var overflow: Tick?
     private(set) var hasUnloggedChange = false
+    /// Whether the feed no longer waits for this log.
+    private(set) var isPassed = false
     private var decoder: GroupDecoder
     private let byteLimit: Int64
     /// The objects that were listed, and not read yet.
@@ -66,10 +69,14 @@ final class ShardLog {
             && (lastMark?.timeline == timeline ? lastMark?.serial == last.note.serial : last.note.time <= time)
     }
 
+    /// Takes the log as complete, with its unconfirmed changes and without the rest of its open transactions.
+    func pass() { (isPassed, readTime) = (true, LogicalClock.limit) }
+
     // MARK: Objects
 
     func add(listed name: ObjectName) {
-        guard let range = name.range, history.timelines.drop(while: { $0 != timeline }).contains(name.timeline),
+        guard !isPassed, let range = name.range,
+            history.timelines.drop(while: { $0 != timeline }).contains(name.timeline),
             name.timeline != timeline || range.upperBound > decoder.endOffset || name.time > readTime
         else { return }
         listed.insert(name)
@@ -178,15 +185,15 @@ final class ShardLog {
 
     /// The new owners have all changes of a shard that has given its slots away.
     func isConfirmed(_ group: LogGroup) -> Bool {
-        group.end.offset <= confirmedOffset
+        isPassed || group.end.offset <= confirmedOffset
             || history.entries.last?.note.claim.isEmpty == true && history.lastClaim?.claim.owned.isEmpty == true
     }
 
     /// All participants of a decision have logged their changes by then.
-    func forgetTime(of id: TransactionID) -> Int64 { forgetTimes[id] ?? .max }
+    func forgetTime(of id: TransactionID) -> Int64 { isPassed ? 0 : forgetTimes[id] ?? .max }
 
     /// Whether the part of a decided transaction is still to come, from a successor. Without a quorum, it may be lost.
-    func awaitsRelease(of id: TransactionID) -> Bool { confirmedOffset != .max && unreleased.contains(id) }
+    func awaitsRelease(of id: TransactionID) -> Bool { !isPassed && confirmedOffset != .max && unreleased.contains(id) }
 
     /// Returns this shard's part of a transaction, unless that was taken before.
     func takeRelease(of id: TransactionID) -> LogGroup? { releases.removeValue(forKey: id) }
