@@ -241,7 +241,7 @@ def test_a_new_copy_is_refused_until_the_source_has_a_time_after_its_loss(start,
     if restarts:
         standby.restart()
 
-    assert "no later time to copy yet" in tool.run("standby", standby, "--yes", code=1).stderr
+    assert "no later time to copy yet" in tool.run("standby", standby, "--yes", "--timeout", 2, code=1).stderr
     assert state(standby)["copies"] == "1"
 
     source.call("CONFIG", "SET", "rdb-key-save-delay", 0)

@@ -111,7 +111,7 @@ package struct ArchiveState: Sendable {
                 : progress?.restorableTime.map { ages.age(of: $0, at: now) }
         }
         status.hasNewGap = status.hasNewGap || facts.loss != nil
-        status.isPending = isPending
+        (status.isPending, status.isAdmitted) = (isPending, permit.archive(for: progress, facts.settings) != nil)
         if progress?.wholeSince != nil, progress?.timeline == facts.timeline {
             status.restorableTime = progress?.restorableTime
         }

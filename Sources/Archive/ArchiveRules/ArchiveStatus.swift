@@ -9,7 +9,12 @@ package struct ArchiveStatus: Sendable {
         case failing
     }
 
+    /// The beginning of the `failure` of a node that is not the owner of its archive.
+    package static let foreignOwner = "The archive belongs to another server or cluster."
+
     package var health = Health.starting
+    /// Whether the node may upload.
+    package var isAdmitted = false
     /// The age of the newest time at which this shard can be restored, or all shards if others hold it back.
     /// Nil if there is none, or this node has no slots.
     package var ageMilliseconds: Int64?

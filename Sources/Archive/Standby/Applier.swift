@@ -1,4 +1,4 @@
-// Carries out the duties of a standby and the orders of the tool, on the owner of slot 0.
+// Carries out the duties of a side on the owner of slot 0. `StandbyState` decides which duty is next.
 //
 // All that lasts is in the records. So another node can take over at any moment, and two appliers do no harm.
 
@@ -18,29 +18,32 @@ internal import ApusSystem
 final class Applier {
     private static let hurryMilliseconds: Int64 = 10_000
 
-    private let node: Node
-    private let data: LocalData
-    private let fences: FenceWatch
-    private var follower: Follower
+    let node: Node
+    let data: LocalData
+    let terms: TermKeeper
+    var follower: Follower
     /// In steady milliseconds.
     private var hurryEnd: Int64 = 0
 
-    init(_ node: Node, _ fences: FenceWatch) {
-        (self.node, self.fences, data) = (node, fences, LocalData(node))
+    init(_ node: Node, _ own: TermStore) {
+        (self.node, terms, data) = (node, TermKeeper(node, own), LocalData(node))
         follower = Follower(data)
     }
 
-    private var refusesWrites: Bool { node.core.conditions.current.standby.isOn }
+    var refusesWrites: Bool { node.core.conditions.current.standby.isOn }
 
-    private var delayedLimit: Follower.Limit {
+    var delayedLimit: ApplyLimit {
         let delay = node.currentConfiguration.standby.delayMilliseconds
-        return Follower.Limit(wallTime: delay == 0 ? .max : Clock.unixMilliseconds() - delay)
+        return ApplyLimit(wallTime: delay == 0 ? .max : Clock.unixMilliseconds() - delay, delayMilliseconds: delay)
     }
+
+    /// Suspends `standby-delay` and the pauses for some seconds, for a switch.
+    func hurry() { hurryEnd = Clock.steadyMilliseconds() + Self.hurryMilliseconds }
 
     /// Takes one step, and returns the milliseconds until the next one is due.
     func advance() throws -> Int64 {
         let isHurried = Clock.steadyMilliseconds() < hurryEnd
-        let outcome = try advance(isHurried || data.state().role == .yielded ? Follower.Limit() : delayedLimit)
+        let outcome = try advance(isHurried || data.state().role == .yielded ? ApplyLimit() : delayedLimit)
         return outcome == .hasMore ? 0 : isHurried ? 50 : follower.pauseMilliseconds
     }
 
@@ -54,17 +57,21 @@ final class Applier {
         try? data.commit { $0.progress.failure = reason }
     }
 
-    private func advance(_ limit: Follower.Limit) throws -> Follower.Outcome {
+    func advance(_ limit: ApplyLimit) throws -> Follower.Outcome {
         let state = try data.state()
-        switch state.duty(refusesWrites: refusesWrites) {
+        let ownClaim = state.role == .absent ? (try? terms.own.standing())?.ownClaim : nil
+        switch state.duty(refusesWrites: refusesWrites, ownClaim: ownClaim, isAdmitted: terms.isAdmitted) {
         case .rest:
             data.forgetState()
             return .isAtEnd
         case .stop(let reason): throw ArchiveError(reason)
         case .align: try data.commit(skipsAhead: true) { _ in }
+        case .resume(let term): try data.commit(skipsAhead: true) { $0.beginLead(term, identity: nil) }
         case .copy
         where !(follower.isEndingCopy && state.isAligned && state.fault.isEmpty && state.progress.cursor != nil):
-            try copy(after: state, limit)
+            let url = state.takesWrites ? node.currentConfiguration.standby.url : state.progress.url
+            let note = state.takesWrites ? terms.note(following: url, after: state.progress) : nil
+            try follower.copy(from: url, state.copyTime(within: limit), note: note)
         case .copy, .follow:
             // A new member must refuse writes, too. The commit fails if another applier has promoted the standby.
             if case let configuration = node.currentConfiguration, configuration.sharesSettings,
@@ -73,26 +80,29 @@ final class Applier {
                 try data.commit { _ in }
                 try data.announce(source: state.progress.url)
             }
+            follower.remark = terms.failure
             let outcome = try follower.advance(limit)
             return try outcome == .isAtEnd && acceptYield() ? .hasMore : outcome
-        case .completeYield:
-            try data.announce(source: state.progress.url)
-            try data.commit { _ in }
-            try data.waitForReplicas()
-            try data.saveRole()
-            try data.commit { $0.role = .yielded }
-            hurryEnd = Clock.steadyMilliseconds() + Self.hurryMilliseconds
+        case .completeYield: try completeYield(state.progress)
         case .completePromotion: try lead()
         }
         return .hasMore
     }
 
-    private func copy(after state: StandbyState, _ limit: Follower.Limit) throws {
-        guard state.role != .absent, state.role != .leading else {
-            return try follower.copy(from: node.currentConfiguration.standby.url, .newest(limit))
+    // MARK: Changes of the role
+
+    private func completeYield(_ progress: StandbyProgress) throws {
+        try data.announce(source: progress.url)
+        try data.commit { _ in }
+        try data.waitForReplicas()
+        try data.saveRole()
+        // From here on, this side refuses writes even if it loses all data.
+        if let note = progress.term { try terms.publish(note) }
+        guard progress.term == nil || terms.hasWritten(progress.term) else {
+            throw ArchiveError("The archive of this side does not work, so the other side cannot learn of the switch.")
         }
-        let time = state.role == .copying ? state.progress.copyTime : state.progress.cursor?.time ?? 0
-        try follower.copy(from: state.progress.url, time == 0 ? .newest(limit) : .notAfter(time))
+        try data.commit { $0.role = .yielded }
+        hurry()
     }
 
     /// Begins to lead if the source has yielded to this standby, and has not taken that back.
@@ -100,25 +110,28 @@ final class Applier {
         let state = try data.state()
         guard state.role == .following, state.progress.offer != 0, try !renewCancelledIdentity() else { return false }
         // A server that was started on the files of a standby has its identity, but not its archive.
-        guard try fences.ownArchive()?.id == state.progress.offer, node.archiver.status?.health != .failing else {
-            return false
-        }
-        try data.commit { $0.role = .promoting }
+        guard try state.hasOffer(own: terms.own.standing(), source: terms.store(at: state.progress.url).standing()),
+            node.archiver.status?.health != .failing
+        else { return false }
+        let term = terms.claim(.switchover, after: state.progress)
+        try data.commit { $0.beginLead(term, identity: nil) }
         return true
     }
 
     /// Returns whether the source has taken a yield to this standby back.
     @discardableResult
-    private func renewCancelledIdentity() throws -> Bool {
+    func renewCancelledIdentity() throws -> Bool {
         guard case let state = try data.state(), state.role == .following,
-            try fences.fence()?.cancels(state.progress) == true
+            try terms.own.fence()?.cancels(state.progress) == true
         else { return false }
         try data.commit { ($0.progress.identity, $0.progress.offer) = (.random(in: 1 ... .max), 0) }
         return true
     }
 
-    private func lead() throws {
+    func lead() throws {
         try data.waitForReplicas()
+        // A store that fails must not delay the writes. `tendTerms` tries again.
+        if let term = try data.state().progress.term, term.isClaim { try? terms.publish(term) }
         try data.announce(source: "")
         let now = node.storage.logicalClock.time()
         try data.commit { ($0.role, $0.progress.leadTime, $0.progress.failure) = (.leading, now, "") }
@@ -128,149 +141,52 @@ final class Applier {
         try data.saveRoleSoon()
     }
 
-    private func sourceArchive(at url: String) throws -> Archive {
-        let settings = node.currentConfiguration.foreignArchive(at: url)
-        guard
-            let archive = try Archive(
-                settings.openStore(attemptCount: 1),
-                Envelope(keyFile: settings.encryptionKeyFile)
-            )
-        else {
-            throw ArchiveError("\(url) has no archive.")
+    // MARK: Terms
+
+    /// Exchanges terms with the archives of the group. Returns why other sides cannot be told of this side's lead.
+    @discardableResult
+    func tendTerms(isUrgent: Bool = false) throws -> [String] {
+        let record = node.core.standbyRecord
+        let progress = try StandbyProgress(of: record)
+        if record.role == .copying, let note = progress.term { try terms.publish(note) }
+        if record.role == .following, progress.offer == 0, let note = try terms.review(progress) {
+            try data.commit { if $0.role == .following { $0.progress.term = note } }
         }
-        return archive
+        guard record.role == .leading, !refusesWrites else { return [] }
+        guard let term = progress.term, term.isClaim else {
+            // Version 1.3 has begun this lead.
+            guard terms.isAdmitted else { return try writeFence(progress) }
+            let term = try terms.own.standing().ownClaim ?? terms.claim(.switchover, after: StandbyProgress())
+            try changeLeader { $0.progress.term = term }
+            return try writeFence(progress)
+        }
+        let errors = terms.spread(term, isUrgent: isUrgent)
+        if let later = terms.deposal, later.outranks(term) || later.collides(with: term) {
+            try changeLeader { $0.supersede(by: later) }
+        }
+        return try errors[progress.url] == nil && terms.isDue(progress.url)
+            ? errors.values.sorted() + writeFence(progress) : errors.values.sorted()
     }
 
-    /// Tells the former source of a promotion.
-    func writeFence() throws {
-        let (progress, configuration) = (try StandbyProgress(of: node.core.standbyRecord), node.currentConfiguration)
-        guard node.core.standbyRecord.role == .leading, progress.owesFence else { return }
-        let archive = try sourceArchive(at: progress.url)
-        if archive.id == progress.cursor?.archiveID {
-            let fence = Fence(
-                after: progress,
-                time: try archive.report()?.lastTime ?? 0,
-                url: configuration.archive.url
-            )
+    /// Tells a former source of version 1.3 of a promotion, and a standby that its yield is taken back.
+    private func writeFence(_ progress: StandbyProgress) throws -> [String] {
+        guard progress.owesFence else { return [] }
+        guard let archive = try terms.store(at: progress.url).archive() else {
+            return ["\(progress.url) has no archive."]
+        }
+        if archive.id == progress.cursor?.archiveID ?? archive.id {
+            let time = try archive.report()?.lastTime ?? 0
+            let fence = Fence(after: progress, time: time, url: node.currentConfiguration.archive.url)
             try archive.write(Blob(fence.encoded), as: Fence.name)
         }
+        try changeLeader { $0.progress.owesFence = false }
+        return []
+    }
+
+    /// The shards of a leader change their records by themselves, so the applier keeps no state.
+    private func changeLeader(_ change: (inout StandbyState) -> Void) throws {
         defer { data.forgetState() }
         data.forgetState()
-        try data.commit(skipsAhead: true) { $0.progress.owesFence = false }
-    }
-
-    // MARK: Orders
-
-    /// Returns the state afterwards.
-    func carryOut(_ order: Order) throws -> [String: String] {
-        var fields: [String: String] = [:]
-        if !refusesWrites || node.core.standbyRecord.role == .superseded { data.forgetState() }
-        switch order {
-        case .describe:
-            try renewCancelledIdentity()
-            fields["archive-id"] = (try? fences.ownArchive()).map { "\($0.id)" }
-        case .hurry where !refusesWrites:
-            // Reading all records would make the clients wait.
-            return ["role": "\(node.core.standbyRecord.role)", "log-time": "\(node.storage.logicalClock.time())"]
-        case .hurry: hurryEnd = Clock.steadyMilliseconds() + Self.hurryMilliseconds
-        case .yield(let url, let archiveID, let successor): try yield(to: successor, at: url, archiveID: archiveID)
-        case .promote(let promotion):
-            try promote(promotion)
-            do { try writeFence() } catch { fields["fence-error"] = "\(error)" }
-        case .copy(let url):
-            data.forgetState()
-            try follower.requireTimeAfterLoss(in: url, within: delayedLimit)
-            // The former one may still wait for a copy that the source has lost.
-            follower = Follower(data)
-            try follower.copy(from: url, .newest(delayedLimit))
-        }
-        let state = try data.state()
-        if !refusesWrites { data.forgetState() }
-        let progress = state.progress
-        (fields["role"], fields["source"], fields["time"]) = ("\(state.role)", progress.url, "\(progress.wallTime)")
-        (fields["identity"], fields["successor"]) = ("\(progress.identity)", "\(progress.successor)")
-        (fields["cursor"], fields["source-id"]) = (
-            progress.cursor?.description, progress.cursor.map { "\($0.archiveID)" }
-        )
-        (fields["archive-url"], fields["log-time"]) = (
-            node.currentConfiguration.archive.url, "\(node.storage.logicalClock.time())"
-        )
-        (fields["cursor-time"], fields["interval"]) = (
-            progress.cursor.map { "\($0.time)" }, "\(progress.intervalMilliseconds)"
-        )
-        return fields
-    }
-
-    private func yield(to successor: UInt64, at url: String, archiveID: UInt64) throws {
-        guard [.absent, .leading].contains(try data.state().role) else { return }
-        guard node.currentConfiguration.standby.url == url || !refusesWrites else {
-            throw ArchiveError("It has a standby-of already.")
-        }
-        let reader = try follower.open(url)
-        guard reader.archiveID == archiveID else {
-            throw ArchiveError("For this side, \(url) is another archive than for the standby.")
-        }
-        let cursor = try reader.feed(after: reader.logicalTime(of: .latest)).cursor
-        try data.commit(
-            Batch(after: data.state(), data.target(forSourceCluster: true)),
-            skipsAhead: true,
-            patienceMilliseconds: 10_000
-        ) {
-            $0.yield(to: successor, at: url, cursor, identity: .random(in: 1 ... .max), now: Clock.unixMilliseconds())
-        }
-        node.log.notice("This side yields to its standby, and refuses writes")
-        follower = Follower(data)
-    }
-
-    private func promote(_ promotion: Order.Promotion) throws {
-        let before = try data.state()
-        if before.role == .following, let cursor = before.progress.cursor,
-            cursor.time > promotion.limit.logicalTime || before.progress.wallTime > promotion.limit.wallTime
-        {
-            throw ArchiveError(
-                "The standby has passed that time: it shows \(WallTime(before.progress.wallTime)). `apus archive extract` restores earlier ones."
-            )
-        }
-        do {
-            if before.role == .following, !promotion.detaches, !promotion.isForced,
-                try sourceArchive(at: before.progress.url).find(Fence.name) != nil
-            {
-                throw ArchiveError("Another standby of the source was promoted, and may take writes.")
-            }
-            try drain(before.role == .following ? follower.copyIfTakenBack(promotion.limit) : promotion.limit)
-        } catch {
-            data.forgetState()
-            guard try data.state().role != .copying else {
-                throw ArchiveError("The standby has no whole copy. \(error)")
-            }
-            guard promotion.isForced else {
-                throw ArchiveError("\(error) With --force, the standby leads with the data that it has.")
-            }
-        }
-        let state = try data.state()
-        guard refusesWrites || state.role == .superseded else { return }
-        if state.role == .superseded { try fences.removeFence() }
-        try data.commit(skipsAhead: true) { next in
-            (next.role, next.progress.chores) = (.promoting, [])
-            // A source that has yielded meanwhile must not follow a standby that lacks its last changes.
-            (next.progress.identity, next.progress.owesFence) = (
-                .random(in: 1 ... .max), !promotion.detaches && next.progress.cursor != nil
-            )
-        }
-        try lead()
-    }
-
-    /// Applies all that the archive had at the call.
-    private func drain(_ limit: Follower.Limit) throws {
-        // The first end may be that of an earlier list.
-        var endCount = 0
-        while endCount < 3 {
-            if try advance(limit) != .hasMore { endCount += 1 }
-        }
-        switch try data.state().role {
-        case .copying: throw ArchiveError("The copy lacks the end of a transaction.")
-        case .superseded: throw ArchiveError("The standby of this side was promoted, and may take writes.")
-        default: break
-        }
+        if try data.state().role == .leading { try data.commit(skipsAhead: true, change) }
     }
 }

@@ -1,4 +1,5 @@
-// The object `successor`, by which a promoted standby tells its former source to stop writing.
+// The object `successor`, by which a promoted standby of version 1.3 tells its former source to stop writing. Later
+// versions write it beside their term, for a source of version 1.3, and to take a yield back.
 
 internal import ApusArchive
 internal import ApusEngine
@@ -16,10 +17,12 @@ struct Fence: Equatable {
     let url: String
     /// The changes after it are lost.
     let cursor: String
+    /// Whether a term tells of the same promotion. The term then decides, because it needs no clock.
+    let hasTerm: Bool
 
     init(after progress: StandbyProgress, time: Int64, url: String) {
         (self.time, identity, self.url) = (max(time, progress.cursor?.time ?? 0), progress.successor, url)
-        cursor = progress.cursor?.description ?? ""
+        (cursor, hasTerm) = (progress.cursor?.description ?? "", progress.term != nil)
     }
 
     init(_ bytes: Bytes) throws {
@@ -27,6 +30,7 @@ struct Fence: Equatable {
         (time, identity, url, cursor) = (
             try reader.time(), try reader.varint(), try reader.string().text, try reader.string().text
         )
+        hasTerm = try !reader.isAtEnd && reader.flag()
     }
 
     var encoded: [UInt8] {
@@ -35,6 +39,7 @@ struct Fence: Equatable {
         writer.varint(identity)
         writer.text(url)
         writer.text(cursor)
+        writer.flag(hasTerm)
         return writer.bytes
     }
 
@@ -42,7 +47,7 @@ struct Fence: Equatable {
 
     /// Whether a shard with this state must become superseded.
     func stops(_ role: StandbyRecord.Role, _ progress: StandbyProgress) -> Bool {
-        [.absent, .joining, .leading, .yielding, .yielded].contains(role)
+        !hasTerm && [.absent, .joining, .leading, .yielding, .yielded].contains(role)
             && (time >= progress.leadTime || cancels(progress))
     }
 }

@@ -15,14 +15,6 @@ internal import ApusTransactions
 
 /// Thread: the standby's.
 final class Follower {
-    /// No later change is applied.
-    struct Limit {
-        var wallTime = Int64.max
-        var logicalTime = Int64.max
-        /// Whether a promotion follows, which needs the exact cursor in the records.
-        var isFinal = false
-    }
-
     enum Outcome {
         case hasMore
         /// The standby has all that the archive offers at present.
@@ -37,18 +29,16 @@ final class Follower {
         func update(_ progress: Progress) {}
     }
 
-    /// While nothing changes, the records are written so often, so that all nodes know the lag.
-    private static let heartbeatMilliseconds: Int64 = 1000
-
+    /// See `Intake.conclude`.
+    var remark: String?
     private let data: LocalData
+    private var intake = Intake(at: Clock.steadyMilliseconds())
     private var feed: Feed?
     private var isOfCluster = false
-    /// Those with which the feed was opened.
+    /// The settings with which the feed was opened.
     private var settings = ArchiveSettings()
     /// The cursor of the records from which the feed has gone on. Only steps without changes were left out since.
     private var base: FeedCursor?
-    /// The place after those steps, until the next commit.
-    private var idle: (cursor: FeedCursor?, wallTime: Int64)?
     /// A step that was taken from the feed, and is in no batch yet.
     private var held: FeedStep?
     private var definitions: (due: ObjectName?, applied: ObjectName?)
@@ -56,10 +46,6 @@ final class Follower {
     private var openIntents: Set<TransactionID>?
     /// Set while a copy waits for that of the source.
     private var sourceCopy: SourceCopy?
-    /// Why the feed has given no step since.
-    private var lastBreak: String?
-    /// In steady milliseconds.
-    private var (committedAt, advancedAt) = (Int64(0), Clock.steadyMilliseconds())
 
     init(_ data: LocalData) { self.data = data }
 
@@ -70,11 +56,7 @@ final class Follower {
     func open(_ url: String) throws -> ArchiveReader {
         let configuration = data.node.currentConfiguration
         let settings = configuration.foreignArchive(at: url)
-        guard
-            (ArchiveLocation(url), settings.endpoint) != (
-                ArchiveLocation(configuration.archive.url), configuration.archive.endpoint
-            )
-        else {
+        guard !configuration.isOwnArchive(url) else {
             throw ArchiveError("standby-of names the own archive-url. A standby needs an archive of its own, or none.")
         }
         var reader = try ArchiveReader(settings, listsAll: false, attemptCount: 2, LogReporter(log: data.node.log))
@@ -104,10 +86,11 @@ final class Follower {
 
     /// Replaces the data. They stay until the first shard of the source was rebuilt.
     ///
-    /// - Parameter limit: for the later time that serves if the source was copying at the wanted one.
-    func copy(from url: String, _ wanted: CopyTime, within limit: Limit = Limit()) throws {
-        (feed, held, openIntents, definitions, lastBreak) = (nil, nil, nil, (nil, nil), nil)
-        idle = nil
+    /// - Parameters:
+    ///   - limit: for the later time that serves if the source was copying at the wanted one.
+    ///   - note: for a side that gets a new source.
+    func copy(from url: String, _ wanted: CopyTime, within limit: ApplyLimit = ApplyLimit(), note: Term? = nil) throws {
+        (feed, held, openIntents, definitions) = (nil, nil, nil, (nil, nil))
         var reader = try open(url)
         let (time, wallTime) = try skipSourceCopy(from: wanted.moment(in: reader), in: reader, within: limit)
         if case .firstAfter = wanted, let cursor = try data.state().progress.cursor {
@@ -120,11 +103,13 @@ final class Follower {
         }
         let start = try reader.feed(after: time)
         isOfCluster = start.isOfCluster
-        let loader = CopyLoader(into: data, isOfCluster: isOfCluster) { [self] in try empty(for: url, at: fixedTime) }
+        let loader = CopyLoader(into: data, isOfCluster: isOfCluster) { [self] in
+            try empty(for: url, at: fixedTime, note)
+        }
         let feed: Feed
         do { feed = try reader.copy(at: time) { try loader.load($0) } } catch is PartialCopy {
             sourceCopy = SourceCopy(from: sourceCopy?.start ?? time, through: start.cursor)
-            return try copy(from: url, wanted, within: limit)
+            return try copy(from: url, wanted, within: limit, note: note)
         }
         sourceCopy = nil
         try data.commit(
@@ -133,24 +118,23 @@ final class Follower {
         ) {
             ($0.progress.cursor, $0.progress.wallTime) = (feed.cursor, wallTime)
         }
-        (self.feed, base, openIntents, advancedAt) = (
-            feed, feed.cursor, feed.cursor.openIntents, Clock.steadyMilliseconds()
-        )
+        (self.feed, base, openIntents) = (feed, feed.cursor, feed.cursor.openIntents)
+        intake = Intake(at: Clock.steadyMilliseconds())
         definitions.due = reader.definitions(at: time)
     }
 
     /// Throws if the newest copy would end at the loss at which the standby has stopped, and so change nothing.
-    func requireTimeAfterLoss(in url: String, within limit: Limit) throws {
+    func requireTimeAfterLoss(in url: String, within limit: ApplyLimit) throws {
         guard case let state = try data.state(), state.fault.isEmpty, let cursor = state.progress.cursor,
             case let reader = try open(url), reader.archiveID == cursor.archiveID,
             let loss = try? reader.feed(at: cursor).breakBeforeNextChange(), loss.kind != .unloggedChange,
             try CopyTime.newest(limit).moment(in: reader).time <= loss.time
         else { return }
-        throw ArchiveError("\(loss) There is no later time to copy yet. Try again when the source has uploaded a base.")
+        throw ArchiveError("\(loss) \(Region.noLaterTime) Try again when the source has uploaded a base.")
     }
 
     /// Returns the first moment that does not lie in the known copy of the source. Throws while there is none.
-    private func skipSourceCopy(from wanted: CopyTime.Moment, in reader: ArchiveReader, within limit: Limit) throws
+    private func skipSourceCopy(from wanted: CopyTime.Moment, in reader: ArchiveReader, within limit: ApplyLimit) throws
         -> CopyTime.Moment
     {
         guard var known = sourceCopy.take(), known.mayInclude(wanted.time, of: reader) else { return wanted }
@@ -162,7 +146,7 @@ final class Follower {
         return end < wanted.time ? wanted : try CopyTime.firstAfter(end).moment(in: reader)
     }
 
-    private func empty(for url: String, at time: Int64) throws {
+    private func empty(for url: String, at time: Int64, _ note: Term?) throws {
         data.node.log.notice("The standby copies all data of \(url)")
         var batch = Batch(after: try data.state(), data.target(forSourceCluster: true))
         try batch.add(["FLUSHALL"], in: 0)
@@ -171,7 +155,8 @@ final class Follower {
                 from: url,
                 at: time,
                 identity: .random(in: 1 ... .max),
-                now: data.node.storage.logicalClock.time()
+                now: data.node.storage.logicalClock.time(),
+                note: note
             )
         }
         try data.patiently {
@@ -184,7 +169,7 @@ final class Follower {
     /// The feed leaves out the changes that a failover has taken back. So only a copy gives a time before that failover.
     ///
     /// - Returns: the limit for the rest.
-    func copyIfTakenBack(_ limit: Limit) throws -> Limit {
+    func copyIfTakenBack(_ limit: ApplyLimit) throws -> ApplyLimit {
         guard min(limit.wallTime, limit.logicalTime) < .max else { return limit }
         let url = try data.state().progress.url
         let reader = try open(url)
@@ -196,13 +181,13 @@ final class Follower {
                 "The source has taken back the end of a transaction of that time. `apus archive extract` restores it."
             )
         }
-        return Limit(logicalTime: time, isFinal: true)
+        return ApplyLimit(logicalTime: time, isFinal: true)
     }
 
     // MARK: Following
 
     /// Commits the next batch, or reads the store.
-    func advance(_ limit: Limit) throws -> Outcome {
+    func advance(_ limit: ApplyLimit) throws -> Outcome {
         try data.runChores()
         // The feed may have no way on after the time of the copy.
         if let feed, isEndingCopy {
@@ -219,14 +204,16 @@ final class Follower {
         let feed = try self.feed.take() ?? resume(progress)
         if base != progress.cursor, let cursor = progress.cursor {
             feed.seek(to: cursor)
-            (held, idle) = (nil, nil)
+            held = nil
+            intake.noteSeek()
         }
+        feed.passesSilentShards = limit.passesSilentShards
         // After a failure of the store, the feed is opened again, because the keys or the settings may have changed.
         do {
             if held == nil { held = try feed.next(through: limit.logicalTime) }
             if held == nil, feed.cursor.time < limit.logicalTime { try feed.fetch() }
             (self.feed, base) = (feed, nil)
-            let outcome = try commitBatch(of: feed, isEndingCopy && openIntents != [] ? Limit() : limit)
+            let outcome = try commitBatch(of: feed, isEndingCopy && openIntents != [] ? ApplyLimit() : limit)
             base = try data.state().progress.cursor
             try data.runChores()
             try adoptDefinitions(from: feed.archive)
@@ -248,65 +235,54 @@ final class Follower {
         return feed
     }
 
-    private func commitBatch(of feed: Feed, _ limit: Limit) throws -> Outcome {
-        var state = try data.state()
-        if let idle { (state.progress.cursor, state.progress.wallTime) = idle }
+    private func commitBatch(of feed: Feed, _ limit: ApplyLimit) throws -> Outcome {
+        let state = intake.start(after: try data.state())
         var batch = Batch(after: state, data.target(forSourceCluster: isOfCluster))
-        var (outcome, due, failure) = (Outcome.hasMore, definitions.due, (any Error)?.none)
-        while !batch.isFull {
-            let step: FeedStep?
-            do { step = try held.take() ?? feed.next(through: limit.logicalTime) } catch {
-                (failure, lastBreak) = (error, "\(error)")
+        var (outcome, due, shownTime, failure) = (Outcome.hasMore, definitions.due, Int64?.none, (any Error)?.none)
+        filling: while !batch.isFull {
+            do { held = try held ?? feed.next(through: limit.logicalTime) } catch {
+                intake.noteBreak("\(error)")
+                failure = error
                 break
             }
-            guard let step else {
+            guard let step = held else {
                 outcome = feed.cursor.time >= limit.logicalTime ? .isAtLimit : feed.isAtEnd ? .isAtEnd : .hasMore
                 break
             }
-            (held, advancedAt, lastBreak) = (step, Clock.steadyMilliseconds(), nil)
-            // A rollback is known early, but is due only at the time of its failover.
-            let time = step.rollbacks.map(\.time).reduce(step.cursor.time, max)
-            guard step.wallTime + (time - step.cursor.time) <= limit.wallTime, time <= limit.logicalTime else {
-                outcome = .isAtLimit
-                break
+            let (isFirst, now) = (batch.next == state, Clock.steadyMilliseconds())
+            switch intake.judge(step, after: batch.next, isFirst: isFirst, isOfCluster: isOfCluster, limit, at: now) {
+            case .endBatch: break filling
+            case .wait(let time):
+                (outcome, shownTime) = (.isAtLimit, time)
+                break filling
+            case .findEnd:
+                intake.noteEnd(try feed.findEnd(), at: Clock.steadyMilliseconds())
+                continue
+            case .rollBack(let time): throw try rollback(at: time, of: state.progress)
+            case .adoptPlacement(let wallTime):
+                try data.adopt(step.cursor.placement.placement)
+                try batch.add(step, at: wallTime)
+            case .add(let wallTime): try batch.add(step, at: wallTime)
             }
-            if batch.next.role != .yielded {
-                guard try prepare(for: step, isFirst: batch.next == state, after: batch.next.progress.cursor) else {
-                    break
-                }
-            }
-            try batch.add(step)
             (held, due) = (nil, batch.next.role == .yielded ? nil : step.definitions ?? due)
         }
-        // No change lies before a step that waits for its time.
-        let wallTime = outcome == .isAtLimit ? held.map { min(limit.wallTime, $0.wallTime) } : nil
-        try commit(
+        let next = intake.conclude(
             batch,
             after: state,
-            of: feed,
-            wallTime: wallTime,
-            isDue: isEndingCopy || limit.isFinal || failure != nil
+            shownTime: shownTime,
+            isDue: isEndingCopy || limit.isFinal || failure != nil,
+            remark: remark,
+            silence: Self.explainSilence(of: feed),
+            at: Clock.steadyMilliseconds()
         )
+        if var next {
+            next.progress.intervalMilliseconds = feed.intervalMilliseconds
+            try data.commit(batch) { $0 = next }
+            intake.noteCommit(at: Clock.steadyMilliseconds())
+        }
         definitions = (due, batch.hasFlush ? nil : definitions.applied)
         if let failure { throw failure }
         return outcome
-    }
-
-    /// A batch that only advances the time waits for the next heartbeat, unless it `isDue`.
-    private func commit(_ batch: Batch, after state: StandbyState, of feed: Feed, wallTime: Int64?, isDue: Bool) throws
-    {
-        let now = Clock.steadyMilliseconds()
-        let isSilent = now - advancedAt > state.progress.patienceMilliseconds
-        var (next, quiet) = (batch.next, state)
-        next.progress.failure = lastBreak ?? (isSilent ? Self.explainSilence(of: feed) : "")
-        next.progress.wallTime = max(next.progress.wallTime, wallTime ?? 0)
-        (quiet.progress.cursor, quiet.progress.wallTime) = (next.progress.cursor, next.progress.wallTime)
-        guard batch.commandCount > 0 || next != quiet || isDue || now - committedAt >= Self.heartbeatMilliseconds else {
-            return idle = (next.progress.cursor, next.progress.wallTime)
-        }
-        next.progress.intervalMilliseconds = feed.intervalMilliseconds
-        try data.commit(batch) { $0 = next }
-        (committedAt, idle) = (now, nil)
     }
 
     private static func explainSilence(of feed: Feed) -> String {
@@ -314,20 +290,17 @@ final class Follower {
         return "The standby waits for \(feed.awaited)." + (feed.awaitsFormerOwner ? advice : "")
     }
 
-    /// Returns false if the step must begin a batch of its own.
-    private func prepare(for step: FeedStep, isFirst: Bool, after cursor: FeedCursor?) throws -> Bool {
-        guard isFirst || !step.sourceRoles.contains(.copying) else { return false }
-        guard !step.rollbacks.isEmpty || isOfCluster && step.cursor.placement != cursor?.placement else { return true }
-        guard isFirst else { return false }
-        if let time = step.rollbacks.map(\.time).max() {
-            throw FeedBreak(
-                kind: .unloggedChange,
-                time: time,
-                description: "A failover of the source has taken back changes that the standby had applied."
-            )
-        }
-        try data.adopt(step.cursor.placement.placement)
-        return true
+    /// A short rollback causes a new copy. After a long one, the standby keeps its data.
+    private func rollback(at time: Int64, of progress: StandbyProgress) throws -> FeedBreak {
+        let start = (progress.cursor?.time ?? 0) - Intake.rollbackMilliseconds
+        let isLong = try open(progress.url).hasTakenBackChanges(before: start)
+        return FeedBreak(
+            kind: isLong ? .replacedData : .unloggedChange,
+            time: time,
+            description: isLong
+                ? "The source has gone back by more than \(Intake.rollbackMilliseconds / 1000) seconds, as after a restart from an old file. The standby keeps the later changes. Promote it with --force, or let `apus cluster standby` copy again."
+                : "A failover of the source has taken back changes that the standby had applied."
+        )
     }
 
     private func adoptDefinitions(from archive: Archive) throws {

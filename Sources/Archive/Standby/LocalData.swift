@@ -184,9 +184,7 @@ final class LocalData {
     /// Replaces the RDB files, from which a crash would bring the former role back.
     func saveRoleSoon() throws {
         let configuration = node.currentConfiguration
-        guard !configuration.isAppendOnly, !configuration.sharesSettings || !configuration.savePoints.isEmpty else {
-            return
-        }
+        guard !configuration.isAppendOnly, needsRDBFile else { return }
         // The finding `failed-save` reports a failure.
         try call(["BGSAVE", "SCHEDULE"]) { _ in true }
     }
@@ -195,9 +193,20 @@ final class LocalData {
     func saveRole() throws {
         let configuration = node.currentConfiguration
         guard !configuration.sharesSettings else { return try saveRoleSoon() }
-        guard configuration.isAppendOnly else { return _ = try call("SAVE") }
-        guard try call("WAITAOF", 1, 0, 30_000)[0].integer == 1 else {
-            throw ArchiveError("The append-only file cannot be written.")
+        // If the disk fails, the term in the archive still keeps the side from writing after a restart.
+        if configuration.isAppendOnly {
+            try call(["WAITAOF", 1, 0, 5000]) { _ in true }
+        } else if needsRDBFile {
+            try call(["SAVE"]) { _ in true }
         }
+    }
+
+    /// A server without persistence gets no file, because a restart would load it however old it is. One without an
+    /// archive needs a file to remember its role.
+    private var needsRDBFile: Bool {
+        let configuration = node.currentConfiguration
+        return !configuration.savePoints.isEmpty
+            || !configuration.sharesSettings
+                && (configuration.archive.url.isEmpty || Files.size(configuration.dumpPath) > 0)
     }
 }

@@ -18,7 +18,7 @@ struct SourceCopy {
     }
 
     /// Returns the next logical time at which the data may be whole; nil if the archive has none within `limit` yet.
-    mutating func findEnd(in reader: ArchiveReader, within limit: Follower.Limit) throws -> Int64? {
+    mutating func findEnd(in reader: ArchiveReader, within limit: ApplyLimit) throws -> Int64? {
         do {
             let feed = try reader.feed(at: cursor)
             repeat {

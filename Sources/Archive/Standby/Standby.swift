@@ -18,18 +18,28 @@ package final class Standby: StandbyService {
         var outcome: Result<[String: String], any Error>?
     }
 
+    /// Why writes wait.
+    private enum Hold: Equatable {
+        case none
+        /// After the start, for the first look into the archive, at most until this steady time.
+        case firstLook(end: Int64)
+        /// The archive names another leader, and the record does not say so yet.
+        case deposed
+    }
+
     private struct State {
         var isRunning = false
         var failure: String?
-        /// After the start, writes wait for the first look for a `Fence`, at most until this steady time.
-        var holdEnd: Int64?
+        var hold = Hold.none
+        var isDetached = false
+        /// Whether the node was a primary with slots at the last tick.
+        var serves = false
         var requests: [Request] = []
         /// The record of this shard, and since which steady times it has its role and its serial.
         var seen = (role: StandbyRecord.Role.absent, serial: 0)
         var (roleSince, serialSince) = (Int64(0), Clock.steadyMilliseconds())
     }
 
-    private static let fenceMilliseconds: Int64 = 5000
     /// After a change of the role, the log is uploaded without the usual interval for so long.
     private static let urgentMilliseconds: Int64 = 1500
     private static let holdMilliseconds: Int64 = 1000
@@ -44,14 +54,15 @@ package final class Standby: StandbyService {
         let standby = Standby(node)
         node.standby.withLock { $0 = standby }
         guard !node.currentConfiguration.archive.url.isEmpty else { return }
-        node.core.conditions.change { $0.decisionCount += 1 }
-        standby.state.withLock { $0.holdEnd = .max }
+        standby.hold(.firstLook(end: .max))
         standby.tick()
     }
 
     private init(_ node: Node) { self.node = node }
 
     // MARK: For the workers
+
+    package var leads: Bool { state.withLock { $0.hold == .none && !$0.isDetached } }
 
     package var status: StandbyStatus? {
         guard node.core.conditions.current.standby.isOn else { return nil }
@@ -63,10 +74,13 @@ package final class Standby: StandbyService {
         )
         (status.source, status.copyCount) = (isWaiting ? settings.url : progress.url, progress.copyCount)
         let (failure, silence) = state.withLock { ($0.failure, Clock.steadyMilliseconds() - $0.serialSince) }
-        status.failure = failure ?? [progress.failure, record.fault].first { !$0.isEmpty }
+        status.failure =
+            failure ?? [progress.failure, record.fault, progress.upstream?.failure ?? ""].first { !$0.isEmpty }
         if progress.cursor != nil, record.role != .copying {
-            let lag = max(0, Clock.unixMilliseconds() - progress.wallTime)
-            (status.appliedTime, status.lagMilliseconds) = (progress.wallTime, lag)
+            let now = Clock.unixMilliseconds()
+            (status.appliedTime, status.lagMilliseconds) = (progress.shownTime, max(0, now - progress.shownTime))
+            // A source that is a standby has a delay of its own, and reports by itself when it is late.
+            let lag = max(0, now - progress.wallTime)
             if max(silence, lag - settings.delayMilliseconds) > 2 * progress.patienceMilliseconds {
                 status.failure = status.failure ?? "It is \(max(silence, lag) / 1000) seconds behind."
             }
@@ -97,16 +111,24 @@ package final class Standby: StandbyService {
             return [.yielded, .leading].contains(record.role) && now - state.roleSince < Self.urgentMilliseconds
         }
         if isUrgent { node.archiver.sealSoon() }
-        guard let end = state.withLock({ $0.holdEnd }), !node.core.conditions.current.isLoading else { return }
-        if now >= end {
-            releaseWrites()
-        } else {
-            state.withLock { $0.holdEnd? = min(end, now + Self.holdMilliseconds) }
+        let conditions = node.core.conditions.current
+        // A new primary looks into its archive at once.
+        if state.withLock({ exchange(&$0.serves, with: conditions.serves) }) != conditions.serves { alarm.ring() }
+        guard !conditions.isLoading else { return }
+        hold { hold in
+            guard case .firstLook(let end) = hold else { return hold }
+            return now >= end ? .none : .firstLook(end: min(end, now + Self.holdMilliseconds))
         }
     }
 
-    private func releaseWrites() {
-        if state.withLock({ $0.holdEnd.take() }) != nil { node.core.conditions.change { $0.decisionCount -= 1 } }
+    private func hold(_ next: Hold) { hold { _ in next } }
+
+    private func hold(_ change: (Hold) -> Hold) {
+        state.withLock { state in
+            let former = exchange(&state.hold, with: change(state.hold))
+            guard (former == .none) != (state.hold == .none) else { return }
+            node.core.conditions.change { $0.decisionCount += former == .none ? 1 : -1 }
+        }
     }
 
     package func outcome(ofOrder words: [String]) throws -> [String: String]? {
@@ -129,28 +151,33 @@ package final class Standby: StandbyService {
     // MARK: The thread
 
     private func run() {
-        let fences = FenceWatch(node)
-        var (applier, lookedAt, failureCount) = (Applier?.none, Int64?.none, 0)
-        if state.withLock({ $0.holdEnd }) != nil, (try? fences.fence()) == nil { releaseWrites() }
+        let own = TermStore { [node] in node.currentConfiguration.archive }
+        let watch = RoleWatch(node, own)
+        var (applier, schedule, failureCount) = (Applier?.none, LookSchedule(), 0)
+        // Most sides have never had a standby, and need not wait until they have loaded their files.
+        if (try? own.standing().newest == nil && own.fence() == nil) == true { hold(.none) }
         while !node.lifecycle.hasEnded {
-            let (conditions, now) = (node.core.conditions.current, Clock.steadyMilliseconds())
-            let isPrimary = !conditions.isReplica && !conditions.isLoading && conditions.slotMap?.isPrimary != false
-            applier = isPrimary && mustApply(conditions) ? applier ?? Applier(node, fences) : nil
+            let (conditions, start) = (node.core.conditions.current, Clock.steadyMilliseconds())
+            applier = conditions.isLoadedPrimary && mustApply(conditions) ? applier ?? Applier(node, own) : nil
             let requests = state.withLock { $0.requests.filter { $0.outcome == nil } }
             // The tool plans by a description, so that must not miss a promotion of the last seconds.
             let describes = requests.contains { if case .describe = $0.order { true } else { false } }
-            if isPrimary, describes || lookedAt.map({ now - $0 >= Self.fenceMilliseconds }) != false {
-                // The archive reports a store that fails, and `apus cluster promote` one that refuses the fence.
-                let hasSlots = conditions.slotMap?.hasSlots != false
-                if !hasSlots { dropStaleRecord() }
-                if !hasSlots || (try? fences.look()) != false {
-                    releaseWrites()
-                    try? applier?.writeFence()
-                    lookedAt = Clock.steadyMilliseconds()
-                }
+            let facts = LookSchedule.Facts(
+                serves: conditions.serves,
+                role: conditions.standby.role,
+                isHolding: state.withLock { $0.hold != .none },
+                owesTerm: applier.map(owesTerm) == true
+            )
+            watch.checkSlots()
+            if !conditions.isLoading, describes || schedule.isDue(facts, at: start) {
+                if conditions.isLoadedPrimary, !conditions.serves { dropStaleRecord() }
+                look(with: watch, serves: conditions.serves)
+                // The archive reports a store that fails, and `apus cluster promote` one that refuses a term.
+                if (try? applier?.tendTerms()) == nil { applier?.data.forgetState() }
+                schedule.noteLook(facts, at: Clock.steadyMilliseconds())
             }
             answer(requests, applier)
-            var pause: Int64 = conditions.standby.isOn || lookedAt == nil && !conditions.isReplica ? 100 : 500
+            var pause: Int64 = conditions.standby.isOn || facts.isHolding ? 100 : 500
             do {
                 let mode = node.core.conditions.current.standby
                 if let applier, mode.isOn, mode.role != .superseded { pause = try applier.advance() }
@@ -164,11 +191,28 @@ package final class Standby: StandbyService {
                 pause = min(50 << min(failureCount, 6), 2000)
                 // Each attempt at a copy reads all data.
                 if conditions.standby.role == .copying {
-                    pause = max(pause, min(Clock.steadyMilliseconds() - now, 30_000))
+                    pause = max(pause, min(Clock.steadyMilliseconds() - start, 30_000))
                 }
             }
             if pause > 0 { alarm.wait(milliseconds: Int32(pause)) }
         }
+    }
+
+    /// A store that fails stops no leader, and releases no side that is known to be deposed.
+    private func look(with watch: RoleWatch, serves: Bool) {
+        switch try? watch.look(serves: serves) {
+        case .mayGoOn: hold(.none)
+        case .mustHoldWrites: hold(.deposed)
+        case nil: hold { $0 == .deposed ? $0 : .none }
+        }
+        state.withLock { $0.isDetached = watch.isDetached }
+    }
+
+    /// Whether the own archive lacks the term of the record.
+    private func owesTerm(_ applier: Applier) -> Bool {
+        let record = node.core.standbyRecord
+        return [.following, .leading].contains(record.role) && applier.terms.isAdmitted
+            && !applier.terms.hasWritten((try? StandbyProgress(of: record))?.term)
     }
 
     /// Another primary than the owner of slot 0 steps in if it has missed the end of a promotion.
@@ -176,14 +220,14 @@ package final class Standby: StandbyService {
         guard let map = conditions.slotMap, !map.isMine(0) else { return true }
         return map.hasSlots && [.following, .promoting].contains(conditions.standby.role)
             && node.configuration.withLock { $0.standby.url.isEmpty }
-            && Clock.steadyMilliseconds() - state.withLock { $0.serialSince } > Self.fenceMilliseconds
+            && Clock.steadyMilliseconds() - state.withLock { $0.serialSince } > LookSchedule.intervalMilliseconds
     }
 
     /// A primary without slots takes part in no batch.
     private func dropStaleRecord() {
         let record = node.core.standbyRecord
         guard record.role != .absent,
-            Clock.steadyMilliseconds() - state.withLock({ $0.serialSince }) > Self.fenceMilliseconds
+            Clock.steadyMilliseconds() - state.withLock({ $0.serialSince }) > LookSchedule.intervalMilliseconds
         else { return }
         _ = node.replaceStandbyRecord(record, by: StandbyRecord()) { [node] in
             !node.storage.changeLog.isMovingSlots
@@ -211,4 +255,9 @@ package final class Standby: StandbyService {
             node.log.warning("The standby cannot follow: \(failure)")
         }
     }
+}
+
+extension Conditions {
+    fileprivate var isLoadedPrimary: Bool { !isReplica && !isLoading && slotMap?.isPrimary != false }
+    fileprivate var serves: Bool { isLoadedPrimary && slotMap?.hasSlots != false }
 }

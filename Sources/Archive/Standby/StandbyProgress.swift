@@ -6,13 +6,21 @@ internal import ApusFeed
 internal import ApusProtocol
 
 struct StandbyProgress: Equatable, Sendable {
-    /// That of the archive of the other side.
+    /// The state of a source that takes no writes itself.
+    struct Upstream: Equatable, Sendable {
+        /// The moment of the leader that the data of the source show, in Unix milliseconds.
+        var wallTime: Int64
+        /// Why the source gets no later data; empty if it gets them.
+        var failure = ""
+    }
+
+    /// The URL of the archive of the other side.
     var url = ""
     /// Nil while the data are no copy of that archive.
     var cursor: FeedCursor?
-    /// That of the cursor, in Unix milliseconds.
+    /// The time of the cursor, in Unix milliseconds.
     var wallTime: Int64 = 0
-    /// That of the uploads of the source.
+    /// The time between two uploads of the source.
     var intervalMilliseconds: Int64 = 0
     var copyCount = 0
     /// The logical time of a copy that continues former data; 0 for the newest one.
@@ -38,6 +46,13 @@ struct StandbyProgress: Equatable, Sendable {
     /// Nil until the users of the source have arrived.
     var ownUsers: OwnUsers?
 
+    /// The term that this side leads, or its note of the leader. Version 1.3 has none, and drops it.
+    var term: Term?
+    /// Nil while the source leads.
+    var upstream: Upstream?
+    /// The number of the term with which the source has made its `offer`; 0 if it has version 1.3.
+    var offerTerm = 0
+
     init() {}
 
     init(of record: StandbyRecord) throws {
@@ -50,6 +65,13 @@ struct StandbyProgress: Equatable, Sendable {
             (copyTime, owesFence) = (try reader.time(), try reader.flag())
             chores = try reader.list { try $0.list { try $0.string().array } }
             ownUsers = try reader.flag() ? OwnUsers(from: &reader) : nil
+            guard !reader.isAtEnd else { return }
+            if case let bytes = try reader.string(), !bytes.isEmpty {
+                var inner = WireReader(bytes)
+                term = try Term(from: &inner)
+            }
+            upstream = try reader.flag() ? Upstream(wallTime: reader.time(), failure: reader.string().text) : nil
+            offerTerm = try reader.number()
         }
     }
 
@@ -67,8 +89,19 @@ struct StandbyProgress: Equatable, Sendable {
         writer.list(chores) { $0.list($1) { $0.string($1) } }
         writer.flag(ownUsers != nil)
         ownUsers?.write(to: &writer)
+        guard term != nil || upstream != nil || offerTerm != 0 else { return writer.bytes }
+        writer.string(term?.encoded ?? [])
+        writer.flag(upstream != nil)
+        if let upstream {
+            writer.numbers(upstream.wallTime)
+            writer.text(upstream.failure)
+        }
+        writer.number(offerTerm)
         return writer.bytes
     }
+
+    /// The moment of the leader that the data show.
+    var shownTime: Int64 { min(wallTime, upstream?.wallTime ?? .max) }
 
     /// A standby that lags by more, beyond its delay, has a finding.
     var patienceMilliseconds: Int64 { 10_000 + 3 * intervalMilliseconds }

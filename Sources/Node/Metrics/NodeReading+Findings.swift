@@ -59,7 +59,8 @@ extension NodeReading {
             ),
             (.commentAsSecret, configuration.clusterSecretFileContent.mistakenComment != nil),
             (.unfinishedRecovery, takesWrites && !configuration.recovery.isEmpty),
-            (.lostData, hasLostData(conditions.slotMap)),
+            // A standby copies its source again, or reports why it cannot.
+            (.lostData, !conditions.standby.isOn && hasLostData(conditions.slotMap)),
             (.dataSetAside, node.storage.foldersAside.withLock { !$0.isEmpty }),
             (.loweredQuorum, takesWrites && configuration.replicaWriteQuorum < configuration.configuredWriteQuorum),
             (.contendedKeys, core.isClusterEnabled && !core.transactions.contendedKeys(at: now).isEmpty),

@@ -87,6 +87,6 @@ struct Recover: ClusterCommand {
         (recovery.namesSource, recovery.namesTime) = (from != nil, to != "latest")
         (recovery.discardsLostSlots, recovery.keepsConfiguration) = (withoutData, keepConfiguration)
         (recovery.flushes, recovery.allowsEvictions) = (flush, allowEvictions)
-        try consent.carryOut(cluster.recovering(recovery, terminal), terminal)
+        try consent.carryOut(cluster.recoveringSide(recovery, terminal), terminal)
     }
 }

@@ -63,7 +63,12 @@ struct Promote: ClusterCommand {
         help: .init("Apply no later change. A standby with a delay can so stop before a mistake.", valueName: "time")
     ) var to = "latest"
     @Flag(help: "Let the source go on writing, as for a drill or a clone.") var detach = false
-    @Flag(help: "Lead with the present data if the archive cannot be read or applied.") var force = false
+    @Flag(help: "If one shard of the source has died before the others, apply their later changes, too.")
+    var eachShard = false
+    @Flag(
+        help: "Lead with the present data if the archive cannot be read or applied, and accept the losses of the plan."
+    )
+    var force = false
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Connection options") var options: CommonOptions
 
@@ -71,10 +76,11 @@ struct Promote: ClusterCommand {
         guard let time = ArchiveTime(to, now: Clock.unixMilliseconds()) else {
             throw ValidationError("\(to.debugDescription) is no time. \(ArchiveRoot.configuration.discussion)")
         }
-        try consent.carryOut(
-            Region(options.entrance(at: address)).promoting(to: time, detaches: detach, isForced: force),
-            terminal
-        )
+        guard !eachShard || to == "latest" else { throw ValidationError("--each-shard excludes --to.") }
+        var promotion = PromotionOptions()
+        (promotion.time, promotion.detaches) = (time, detach)
+        (promotion.isForced, promotion.takesEachShard) = (force, eachShard)
+        try consent.carryOut(Region(options.entrance(at: address)).promoting(promotion), terminal)
     }
 }
 

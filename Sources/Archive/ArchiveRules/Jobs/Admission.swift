@@ -60,7 +60,7 @@ package struct Admission: Sendable {
         guard isOwner || hasConsent else {
             let remedy = name.node == nil ? "`apus archive extract`" : "`apus cluster recover`"
             throw site.refusal(
-                "The archive belongs to another server or cluster. If that one is lost, \(remedy) brings its data back."
+                "\(ArchiveStatus.foreignOwner) If that one is lost, \(remedy) brings its data back."
             )
         }
         guard isOriginal || hasConsent else {

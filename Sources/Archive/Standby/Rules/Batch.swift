@@ -12,7 +12,7 @@ internal import ApusProtocol
 /// The facts about a standby on which the meaning of a change depends.
 struct BatchTarget {
     let databaseCount: Int
-    /// That of its own archive.
+    /// The location of its own archive.
     let location: ArchiveLocation?
     /// Whether it spreads the keys of a single server over the shards of a cluster.
     let spreadsKeys: Bool
@@ -50,7 +50,8 @@ struct Batch {
             || !next.progress.chores.isEmpty || next.role == .following && next.progress.needsCopy
     }
 
-    mutating func add(_ step: FeedStep) throws {
+    /// - Parameter wallTime: the moment as which the step counts.
+    mutating func add(_ step: FeedStep, at wallTime: Int64) throws {
         assert(step.cursor.time > next.progress.cursor?.time ?? 0, "steps ascend")
         for entry in step.entries {
             // Until the successor leads, its log only repeats the changes of this side.
@@ -70,11 +71,32 @@ struct Batch {
                 }
                 let isOffer = record.role == .yielded && other.successor == next.progress.identity
                 next.progress.offer = isOffer ? other.cursor?.archiveID ?? 0 : 0
+                next.progress.offerTerm = isOffer ? other.term?.number ?? 0 : 0
+                noteUpstream(record, other, at: wallTime)
             } else if record.role == .leading, other.identity == next.progress.successor {
                 (next.role, next.progress.successor) = (.following, 0)
             }
         }
-        (next.progress.cursor, next.progress.wallTime) = (step.cursor, step.wallTime)
+        (next.progress.cursor, next.progress.wallTime) = (step.cursor, wallTime)
+    }
+
+    /// A source that follows another side has older data than its log suggests, and a superseded one gets no later ones.
+    private mutating func noteUpstream(_ record: StandbyRecord, _ source: StandbyProgress, at wallTime: Int64) {
+        let cause = [source.failure, record.fault, source.upstream?.failure ?? ""].first { !$0.isEmpty }
+        next.progress.upstream =
+            switch record.role {
+            case .following:
+                .init(
+                    wallTime: source.shownTime,
+                    failure: cause.map { "The source is a standby, and cannot go on: \($0.prefix(500))" } ?? ""
+                )
+            case .superseded:
+                .init(
+                    wallTime: min(wallTime, next.progress.upstream?.wallTime ?? .max),
+                    failure: Standing.explainSupersededSource(leader: source.url)
+                )
+            default: nil
+            }
     }
 
     /// A side that has lost its promotion in a crash follows its former source again, which follows it by now.

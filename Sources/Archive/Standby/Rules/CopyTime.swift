@@ -5,7 +5,7 @@ internal import ApusExtraction
 
 /// A copy that no operator has asked for goes on where the data have ended. So it never passes a loss of the source.
 enum CopyTime {
-    case newest(Follower.Limit)
+    case newest(ApplyLimit)
     case notAfter(Int64)
     case firstAfter(Int64)
 

@@ -40,6 +40,7 @@ struct RecoveryKeeper {
         if !watch.isFor(state.myself.id) {
             watch = RecoveryWatch(of: state.myself.id, logicalTime: Self.pastTime(on: node))
         }
+        endLossesOfStandby(&state, on: node, at: now)
         guard loweredQuorum != nil || watch.hasWork(in: state.sharedTable) else { return }
         // The quorum rises only after the record has changed, so that no restart lowers it again.
         publish(state.sharedTable.loweredQuorum(of: state.myself.id), on: node)
@@ -65,6 +66,15 @@ struct RecoveryKeeper {
                     + "the keys back from the archive or a backup"
             )
         }
+    }
+
+    /// A standby copies its source again after a loss. A later recovery would bring deleted keys back.
+    private func endLossesOfStandby(_ state: inout ClusterState, on node: Node, at now: Instant) {
+        guard state.myself.isPrimary, case let losses = node.sharedState.dataLosses.withLock({ $0 }), !losses.isEmpty,
+            [.copying, .following].contains(node.core.conditions.current.standby.role)
+        else { return }
+        let own = losses.filter { $0.slots.overlaps(state.myself.slots) && state.sharedTable[$0.key]?.value != nil }
+        if !own.isEmpty { state.record(Dictionary(own.map { ($0.key, nil) }) { $1 }, at: now) }
     }
 
     /// The node may begin to serve within the present step of the clock.

@@ -9,6 +9,8 @@ internal import Synchronization
 package protocol StandbyService: Sendable {
     /// Nil on a node that takes writes.
     var status: StandbyStatus? { get }
+    /// False after a detachment, and while writes wait for the terms of the archive. A standby is told by `status`.
+    var leads: Bool { get }
     /// Called at each tick of a node that has an archive or is a standby.
     func tick()
     /// Begins an order of `apus cluster`, unless it has begun already. Returns nil while it is under way.

@@ -81,3 +81,14 @@ extension RemoteCluster {
             + "their slots return to an earlier time.\(cause.isEmpty ? "" : " " + cause)\(cause.isEmpty || cause.hasSuffix(".") ? "" : ".")"
     }
 }
+
+extension RemoteCluster {
+    /// Lets the nodes continue the archive of a lost cluster from now on.
+    func adoptArchive(on nodes: [Survey.Node]) throws {
+        let facts = try RecoveryFacts(of: nodes, in: self)
+        for node in nodes {
+            let time: [any RequestWord] = facts.nodes.contains(node.id) ? [Int(facts.logicalTime)] : []
+            try connection(to: node).call(Request(["CLUSTER", "RECOVERY", "ADOPT"] + time))
+        }
+    }
+}

@@ -96,11 +96,7 @@ extension RecoveryRun {
         }
         guard survey.isRefusedByArchive || plan.damage.survey.isRefusedByArchive, !backups.isEmpty else { return }
         // The slots are still closed, so the archive gets no time at which the new nodes have stood empty.
-        let facts = try RecoveryFacts(of: survey.witnesses, in: target)
-        for node in survey.witnesses {
-            let time: [any RequestWord] = facts.nodes.contains(node.id) ? [Int(facts.logicalTime)] : []
-            try target.connection(to: node).call(Request(["CLUSTER", "RECOVERY", "ADOPT"] + time))
-        }
+        try target.adoptArchive(on: survey.witnesses)
     }
 
     /// The primaries that the archive refuses because they have lost their spool, or have an old copy of it. If their

@@ -27,7 +27,7 @@ package struct RecoveryOptions: Sendable {
 }
 
 extension RemoteCluster {
-    package func recovering(_ options: RecoveryOptions, _ reporter: any Reporter) throws -> Change {
+    func recovering(_ options: RecoveryOptions, _ reporter: any Reporter) throws -> Change {
         var (found, facts) = try settledDamage(reporter)
         let begun = try journal(in: found.survey)
         let isNew =
@@ -289,7 +289,7 @@ extension RemoteCluster {
         )
     }
 
-    private func archiveIntervalSeconds() throws -> Int {
+    func archiveIntervalSeconds() throws -> Int {
         Int(min(60, (ArchiveSettings.milliseconds(try setting("archive-interval")) ?? 0) / 1000))
     }
 }

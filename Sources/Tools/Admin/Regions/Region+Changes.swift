@@ -1,7 +1,8 @@
 // Plans the changes of the roles. The nodes carry them out, so the tool only begins them and waits.
 
-package import ApusArchive
 internal import ApusLink
+internal import ApusProtocol
+internal import Glibc
 
 extension Region {
     package func switching(to standby: Region) throws -> Change {
@@ -63,48 +64,14 @@ extension Region {
         for (region, state) in [(self, own), (standby, other)] {
             let info = try region.info()
             guard info["archive_status"] != "err", !state["archive-id"].isEmpty else {
-                throw AdminError("The archive of \(region.name) does not work. \(info["archive_error"])")
+                let cause = info["archive_error"].pieces(around: "`apus cluster recover`")
+                    .joined(separator: toolCall("recover", "--node", region.cluster.entry))
+                throw AdminError("The archive of \(region.name) does not work. \(cause)")
             }
         }
         guard other["source-id"] == own["archive-id"] else {
             throw AdminError("\(standby.name) follows \(other["source"]), which is not the archive of \(name).")
         }
-    }
-
-    package func promoting(to time: ArchiveTime, detaches: Bool, isForced: Bool) throws -> Change {
-        let info = try freshInfo()
-        let (source, isStandby) = (info["standby_source"], info["standby_role"] != "none")
-        if !isStandby, try order("DESCRIBE")["role"] == "absent" { throw AdminError("\(name) is no standby.") }
-        let end = if case .latest = time { "" } else { " up to \(time)" }
-        let steps =
-            ["Apply the changes in \(source)\(end).", "Let \(name) take writes."]
-            + (detaches ? [] : ["Tell the former source to stop writing."])
-        var change = Change(plan: isStandby ? steps : []) { [self] reporter in
-            let state = try order(
-                "PROMOTE",
-                time.wallTime ?? .max,
-                time.logicalTime ?? .max,
-                "\(detaches)",
-                "\(isForced)"
-            )
-            guard !state["cursor"].isEmpty else { return reporter.note("\(name) takes writes.") }
-            reporter.note(
-                "\(name) takes writes. It has all changes of its source up to \(WallTime(state.number("time")))."
-            )
-            reporter.note(
-                "If the source uploads later ones, this shows them: apus archive follow \(state["source"]) --from \(state["cursor"]) --to latest"
-            )
-            guard !state["fence-error"].isEmpty else { return }
-            reporter.note(
-                "Warning: the former source cannot be told yet, so keep clients away from it. The nodes go on trying. \(state["fence-error"])"
-            )
-        }
-        if isStandby {
-            change.remarks = [
-                "Writes that the source has not uploaded are lost. While it runs, `apus cluster switch` loses none."
-            ]
-        }
-        return change
     }
 
     /// - Parameter url: nil for the present source, or for the successor.
@@ -115,19 +82,40 @@ extension Region {
         guard role != "none" && role != "yielding" || keyCount == 0 || isForced else {
             throw AdminError("\(name) is a source, and has \(counted(keyCount, "key")). Pass --force to discard them.")
         }
+        guard try isForced || keyCount > 0 || order("DESCRIBE")["has-claim"] != "true" else {
+            throw AdminError(
+                "\(name) has no keys, but its archive says that it leads. `apus cluster recover` brings them back. Pass --force to follow the other side anyway."
+            )
+        }
         let hasBegun = role == "copying" && source == info["standby_source"] && info["standby_status"] == "ok"
         let steps = [
             "Discard the \(counted(keyCount, "key")) of \(name).", "Copy the data of \(source), and follow it.",
         ]
         var change = Change(plan: Array(steps.dropFirst(hasBegun ? 1 : 0))) { [self] reporter in
-            if !hasBegun { try order("COPY", source) }
+            if !hasBegun { try copy(from: source, reporter) }
             try wait(reporter) { $0["standby_role"] == "following" }
         }
-        if role == "superseded" {
-            change.remarks = [
-                "\(info["standby_error"]) Save that output first, because it will then also have the copy."
-            ]
+        if role == "superseded", keyCount > 0 {
+            let error = info["standby_error"]
+            let advice = error.contains("`") ? " Save that output first, because it will then also have the copy." : ""
+            change.remarks = [error + advice]
         }
         return change
+    }
+
+    /// A source that has just begun anew needs a moment for its first base.
+    private func copy(from source: String, _ reporter: any Reporter) throws {
+        var refusal: AdminError?
+        let isDone = try poll(forSeconds: cluster.access.timeoutMilliseconds / 1000) {
+            do {
+                try order("COPY", source)
+                return true
+            } catch let error as AdminError where error.description.pieces(around: Self.noLaterTime).count > 1 {
+                if exchange(&refusal, with: error) == nil { reporter.note("Waiting for a later time of the source.") }
+                usleep(500_000)
+                return false
+            }
+        }
+        if !isDone, let refusal { throw refusal }
     }
 }

@@ -19,6 +19,9 @@ package final class Region: Sendable {
         var hasYielded: Bool { ["yielding", "yielded"].contains(self["role"]) }
     }
 
+    /// A part of the refusal of a copy that may succeed a moment later.
+    package static let noLaterTime = "There is no later time to copy yet."
+
     let cluster: RemoteCluster
     private let keeper = Mutex<NodeAddress?>(nil)
 
@@ -32,7 +35,10 @@ package final class Region: Sendable {
 
     /// Waits for the end of an order. After a failover, the next owner of slot 0 gets it again.
     @discardableResult
-    func order(_ words: any RequestWord...) throws -> State {
+    func order(_ words: any RequestWord...) throws -> State { try order(words) }
+
+    @discardableResult
+    func order(_ words: [any RequestWord]) throws -> State {
         let request = Request(["CLUSTER", "STANDBY", "\(UInt64.random(in: 0 ... .max))"] + words)
         var reply = Reply.null
         while !(try poll(forSeconds: 60) {

@@ -1,0 +1,78 @@
+// Reads and writes the terms of one archive.
+//
+// Each term is an object in the folder `terms`: a flag for `isOwn`, and then the term. A list costs as much as twelve
+// reads. So a writer also replaces the object `term`, and a reader lists the folder only when that object has changed.
+
+internal import ApusArchive
+internal import ApusConfiguration
+internal import ApusProtocol
+internal import ApusSystem
+
+/// Thread: the standby's.
+final class TermStore {
+    private static let hintName = "term"
+    /// A writer may crash between its two objects.
+    private static let listMilliseconds: Int64 = 60_000
+
+    private let settings: () -> ArchiveSettings
+    private var opened: (settings: ArchiveSettings, store: any ObjectStore)?
+    private var known: (hint: [UInt8]?, standing: Standing, steadyTime: Int64)?
+
+    /// - Parameter settings: they may change at any time. With an empty URL, there is no archive.
+    init(_ settings: @escaping () -> ArchiveSettings) { self.settings = settings }
+
+    /// Returns nil if there is none yet.
+    func archive() throws -> Archive? { try withStore { try Archive($0, Envelope(keyFile: $1.encryptionKeyFile)) } }
+
+    func standing() throws -> Standing {
+        let (hint, now) = (
+            try withStore { store, _ in try store.get(Self.hintName)?.array }, Clock.steadyMilliseconds()
+        )
+        if let known, known.hint == hint, now - known.steadyTime < Self.listMilliseconds { return known.standing }
+        guard let archive = try archive() else { return Standing() }
+        var (names, entries) = ([String](), [Standing.Entry]())
+        try archive.store.list("terms") { name in
+            names.append(name)
+            return true
+        }
+        for name in names.reversed() {
+            let entry = try archive.findRenewable(name) { bytes in
+                var reader = WireReader(bytes)
+                let isOwn = try reader.flag()
+                return Standing.Entry(term: try Term(from: &reader), isOwn: isOwn)
+            }
+            guard let entry else { continue }
+            if entries.contains(where: { $0.term.isClaim && $0.term.number > entry.term.number }) { break }
+            entries.append(entry)
+        }
+        let standing = Standing(archiveID: archive.id, entries)
+        known = (hint, standing, now)
+        return standing
+    }
+
+    func write(_ term: Term, isOwn: Bool) throws {
+        guard let archive = try archive() else { throw ArchiveError("\(settings().url) has no archive.") }
+        known = nil
+        try archive.write(Blob([isOwn ? 1 : 0] + term.encoded), as: term.name)
+        try archive.write(Blob(Array(UInt64.random(in: 0 ... .max).hexText.utf8)), as: Self.hintName)
+    }
+
+    func fence() throws -> Fence? {
+        guard try withStore({ store, _ in try store.get(Fence.name) }) != nil else { return nil }
+        return try archive()?.findRenewable(Fence.name) { try Fence($0) }
+    }
+
+    /// Removes the fence of an earlier promotion, which would stop a new shard that has no record.
+    func removeFence() throws { if try fence() != nil { try withStore { store, _ in try store.remove(Fence.name) } } }
+
+    /// After a failure, the store is opened again, because its keys may have changed.
+    private func withStore<Value>(_ body: (any ObjectStore, ArchiveSettings) throws -> Value?) throws -> Value? {
+        let settings = settings()
+        if opened?.settings != settings { (opened, known) = (nil, nil) }
+        guard !settings.url.isEmpty else { return nil }
+        let store = try opened.take()?.store ?? settings.openStore(attemptCount: 1)
+        let value = try body(store, settings)
+        opened = (settings, store)
+        return value
+    }
+}
