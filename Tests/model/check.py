@@ -172,6 +172,11 @@ SMALL = [
     without("switch", "DURABLE_PROMOTING", NO_LOST_WRITE),
     without("switch", "SKIPPED_ECHO", "noRepeatedChange"),
     without("switch", "FENCE", ONE_OWNER),
+    Configuration("terms", "3 sides, 4 events", ""),
+    without("terms", "NOTED_YIELD", "noWindow"),
+    without("terms", "READ_PEERS", ONE_OWNER),
+    without("terms", "STOPPED_RIVALS", ONE_OWNER),
+    without("terms", "RESUMED_LEAD", NO_DEAD_END),
 ]
 
 LARGE = [
