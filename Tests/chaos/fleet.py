@@ -44,9 +44,12 @@ class Fleet:
     def running(self) -> list[Server]:
         return [node for node in self.nodes if node.is_running]
 
-    def form(self) -> Layout:
+    def start_all(self) -> None:
         for _ in range(self.shape.node_count):
             self._unused.pop(0).start()
+
+    def form(self) -> Layout:
+        self.start_all()
         return self.wait_until(self.healthy_layout)
 
     def shut_down(self) -> None:

@@ -39,7 +39,7 @@ class Setup(Protocol):
 
 class Server:
     def __init__(self, setup: Setup, group: int, number: int) -> None:
-        #: The letter is "a" for the nodes of the source, "b" for their clones, and "c" for those of a standby.
+        #: The letter is "a" for the nodes of the source, "b" for their clones, and "c" or "d" for a standby.
         self.name = f"{chr(ord('a') + group)}{number}"
         self.host = host_of(group, number)
         self.identifier = ""

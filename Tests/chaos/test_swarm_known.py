@@ -33,6 +33,6 @@ def test_the_features_the_fault_the_check_and_the_whole_symptom_must_fit(finding
     assert not KNOWN.explains(finding, features, during)
 
 
-@pytest.mark.parametrize("known", KNOWN_FAULTS, ids=lambda known: known.summary)
+@pytest.mark.parametrize("known", [KNOWN, *KNOWN_FAULTS], ids=lambda known: known.summary)
 def test_a_known_fault_fits_no_arbitrary_symptom(known):
     assert known.faults and not any(re.fullmatch(pattern, "a1 has a problem") for pattern in known.symptoms.values())

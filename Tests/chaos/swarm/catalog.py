@@ -85,6 +85,7 @@ class Fault(StrEnum):
     SWITCH = "switch"
     PROMOTE = "promote"
     LOSE_STANDBY = "lose-standby"
+    THREE_REGIONS = "three-regions"
     # Disruptions
     KILL = "kill"
     RESTART = "restart"
@@ -142,13 +143,13 @@ DISRUPTIONS = _FAULTS[len(OPERATIONS) : _FAULTS.index(Fault.AT_ELECTION)]
 SECOND_FAULTS = _FAULTS[len(OPERATIONS) + len(DISRUPTIONS) :]
 
 DISASTERS = _named("lose-shard lose-majority lose-data lose-cluster")
-OF_REGIONS = _named("switch promote lose-standby")
+OF_REGIONS = _named("switch promote lose-standby three-regions")
 #: These operations replace data or change the leading side, so only their own clients run meanwhile.
 WITHOUT_CLIENTS = _named("restore rollback") | DISASTERS | OF_REGIONS
 #: The manual promises nothing for these operations if a node fails meanwhile, or they make nodes fail themselves.
 WITHOUT_DISRUPTION = WITHOUT_CLIENTS | _named("move-keys abandon-move overfill renew-shard forget leave strain")
 ONLY_IN_LOCKSTEP = frozenset(SECOND_FAULTS) | _named(
-    "strain power-loss blackout slow-node wrong-clock delay slow-disk hung-disk full-disk"
+    "strain three-regions power-loss blackout slow-node wrong-clock delay slow-disk hung-disk full-disk"
 )
 
 _SILENCES = _named("kill restart wipe lose-files old-files power-loss stop partition")

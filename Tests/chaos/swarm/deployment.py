@@ -14,6 +14,7 @@ from wire import Closed, Wire
 from worlds.world import World
 
 STANDBY_SHAPE = Shape(shard_count=2, replica_count=2, group=2)
+THIRD_SHAPE = Shape(shard_count=2, replica_count=0, group=3)
 HIDDEN_FLUSHDB = "FLUSHDB-HIDDEN"
 #: With the feature `placement`, each of these is on one shard, and protected from eviction.
 QUEUE_DATABASES = "8-15"
@@ -45,12 +46,14 @@ class CountingWire(Wire):
 class Deployment:
     """With a `source`, the nodes are its standby. They share its users and certificates, but not its archive."""
 
-    def __init__(self, world: World, draw: Draw, source: "Deployment | None" = None) -> None:
+    def __init__(
+        self, world: World, draw: Draw, source: "Deployment | None" = None, shape: Shape | None = None
+    ) -> None:
         self.world = world
         self.draw = draw
         self.source = source
-        self.folder = world.folder / "standby" if source else world.folder
-        self.shape = STANDBY_SHAPE if source else Shape(SHARD_COUNT, draw.replica_count, group=0)
+        self.shape = shape or Shape(SHARD_COUNT, draw.replica_count, group=0)
+        self.folder = world.folder / ("third" if shape == THIRD_SHAPE else "standby") if source else world.folder
         self.tool: Tool = source.tool if source else Tool(world)
         self.file = world.folder / "init/apus.conf"
         self.archive_url = f"file://{self.folder}/mount/archive"
@@ -73,7 +76,7 @@ class Deployment:
             options += ["--archive-url", self.archive_url]
         if Feature.TLS in draw:
             hosts = [host_of(group, number) for group in range(3) for number in self.shape.numbers]
-            hosts += [host_of(STANDBY_SHAPE.group, number) for number in STANDBY_SHAPE.numbers]
+            hosts += [host_of(each.group, number) for each in (STANDBY_SHAPE, THIRD_SHAPE) for number in each.numbers]
             options += ["--tls", *(word for host in hosts for word in ("--tls-host", host))]
         self.tool.run("init", self.file.parent, *options, "--seeds", *self._seeds)
 

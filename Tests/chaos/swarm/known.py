@@ -27,26 +27,7 @@ class KnownFault:
         return fits and self.features <= features and self.faults.issubset(during.faults)
 
 
-def _known(summary: str, faults: str, features: str = "", **symptoms: str) -> KnownFault:
-    patterns = {Check(name): pattern for name, pattern in symptoms.items()}
-    return KnownFault(
-        summary, frozenset(map(Fault, faults.split())), patterns, frozenset(map(Feature, features.split()))
-    )
-
-
-KNOWN_FAULTS = (
-    # Regions
-    _known(
-        "If one shard dies before its region, a promotion drops the uploaded writes of the others.",
-        "promote",
-        regions=r"the promotion has dropped \d+ uploaded writes, after one shard had failed first",
-    ),
-    _known(
-        "A former source that is rebuilt takes writes beside its successor.",
-        "lose-standby",
-        recovery="both sides lead: a write on the rebuilt former source gets the reply 0",
-    ),
-)
+KNOWN_FAULTS: tuple[KnownFault, ...] = ()
 
 
 def explanation(finding: Finding, features: frozenset[Feature], during: Round) -> KnownFault | None:

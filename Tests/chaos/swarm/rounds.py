@@ -178,9 +178,9 @@ class Rounds:
             effects.stale_tags |= topology.tags_of(layout, primaries)
             self._histories.expect_hand_over(layout, primaries)
 
-        standby = self._follower.site if self._follower else None
+        standby, third = (self._follower.site, self._follower.third) if self._follower else (None, None)
         clients = self._ballast, self._ledger, self._last_writer
-        return Scene(site, standby, *clients, layout, shard, partner, self._new_chance(), effects, may_hand_over)
+        return Scene(site, standby, third, *clients, layout, shard, partner, self._new_chance(), effects, may_hand_over)
 
     def _overlap(self, faults: Round, scene: Scene) -> None:
         """Begins the disruption shortly before the cue of the operation has ended, or up to a second later."""

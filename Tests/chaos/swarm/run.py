@@ -40,7 +40,7 @@ class Result:
 def run(world: World, draw: Draw) -> Result:
     site = Site(world, draw)
     follower = Follower(site) if Feature.STANDBY in draw else None
-    fleets = [site.fleet, follower.site.fleet] if follower else [site.fleet]
+    fleets = [site.fleet, follower.site.fleet, follower.third.fleet] if follower else [site.fleet]
     begun, findings, earlier_count = list[Round](), list[Finding](), CountingWire.command_count
     rounds: Rounds | None = None
     try:

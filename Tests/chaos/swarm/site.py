@@ -7,7 +7,7 @@ from typing import Any
 from fleet import Fleet, retry
 from layout import Layout
 from servers import Server, Unsettled, Violation
-from settings import NODE_TIMEOUT_SECONDS, PATIENCE_SECONDS
+from settings import NODE_TIMEOUT_SECONDS, PATIENCE_SECONDS, Shape
 from swarm.deployment import Deployment
 from swarm.draw import Draw
 from wire import Closed, Error, Wire
@@ -22,10 +22,10 @@ Words = Sequence[object]
 class Site:
     """With a `source`, the cluster is its standby."""
 
-    def __init__(self, world: World, draw: Draw, source: "Site | None" = None) -> None:
+    def __init__(self, world: World, draw: Draw, source: "Site | None" = None, shape: Shape | None = None) -> None:
         self.world = world
         self.draw = draw
-        self.deployment: Deployment = Deployment(world, draw, source.deployment if source else None)
+        self.deployment: Deployment = Deployment(world, draw, source.deployment if source else None, shape)
         self.folder = self.deployment.folder
         self.tool = self.deployment.tool
         self.shape = self.deployment.shape

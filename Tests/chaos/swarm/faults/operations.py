@@ -169,4 +169,5 @@ OPERATIONS: dict[Fault, Callable[[Scene], None]] = {
     Fault.SWITCH: regions.switch,
     Fault.PROMOTE: regions.promote,
     Fault.LOSE_STANDBY: regions.lose_standby,
+    Fault.THREE_REGIONS: regions.three_regions,
 }

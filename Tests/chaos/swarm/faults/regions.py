@@ -14,6 +14,7 @@ from functools import partial
 from typing import Any
 
 from fleet import retry
+from layout import Shard
 from servers import Server, Unsettled, Violation
 from settings import PORT
 from swarm.checks.copies import wait_for_archive
@@ -31,6 +32,7 @@ from wire import Wire
 LISTS = [f"list:{number}" for number in range(12)]
 WRITERS_PER_SIDE = 2
 WRITES_AROUND_CHANGE = 20
+STEPS_AMONG_THREE = 4
 #: The primaries look for the note of a promotion every five seconds (docs/standby.md), and need a moment to read it.
 FENCE_SECONDS = 5 + 1
 #: A write is uploaded after `archive-interval` and the time of the upload.
@@ -63,32 +65,9 @@ def switch(scene: Scene) -> None:
 
 
 def promote(scene: Scene) -> None:
-    """The source's region fails, perhaps shard by shard, or only seems to. It returns after the promotion."""
-    source, standby, chance = scene.site, scene.standby, scene.chance
-    assert standby
-    wait_for_present(standby)
-    with _appending(scene, source, standby) as (old, new):
-        first = scene.shard.members if chance.random() < 0.3 else ()
-        with _region_away(scene, first) if chance.random() < 0.8 else contextlib.nullcontext():
-            failed_at = time.time()
-            output = repair(scene, standby, chance.choice(standby.running), "promote")
-            promoted_at = time.time()
-            retry(partial(_require_writes, new))
-        returned_at = time.time()
-        source.fleet.wait_until(partial(_require_role, source, "superseded"))
-        time.sleep(1)
-    found = list(late_writes(old, max(promoted_at, returned_at) + FENCE_SECONDS))
-    kept_until = datetime.fromisoformat(re.findall(r"up to (\S+Z)", output)[-1]).timestamp() - 0.1
-    if dropped := [each for each in old if each.lengths and kept_until < each.end < failed_at - UPLOAD_SECONDS]:
-        cause = "after one shard had failed first" if first else f"beginning with {dropped[0]}"
-        scene.report(Check.REGIONS, f"the promotion has dropped {len(dropped)} uploaded writes, {cause}")
-    kept = [each if each.end < kept_until else replace(each, lengths=()) for each in old]
-    _report(scene, [*found, *violations(kept, new, _lists(standby))])
-
-    source.wait_for_health()
-    repair(scene, source, chance.choice(source.running), "standby")
-    wait_for_present(source)
-    _switch(scene, standby, source)
+    assert scene.standby
+    _promote(scene, scene.site, scene.standby)
+    _switch(scene, scene.standby, scene.site)
 
 
 def lose_standby(scene: Scene) -> None:
@@ -98,30 +77,134 @@ def lose_standby(scene: Scene) -> None:
     if is_switched := scene.chance.random() < 0.4:
         _switch(scene, leader, follower)
         leader, follower = follower, leader
-    wait_for_archive(follower)
-    victims = scene.chance.choice([scene.chance.choice(follower.wait_for_health().shards).members, follower.running])
-    with _appending(scene, leader, leader), holding(scene, victims) as nodes:
+    _lose(scene, follower, leader, scene.chance.choice([scene.chance.choice(follower.wait_for_health().shards), None]))
+    _require_followers(leader, [follower])
+    if is_switched:
+        _switch(scene, leader, follower)
+
+
+def three_regions(scene: Scene) -> None:
+    """A third region joins. Then switches, promotions and recoveries follow in a random order."""
+    assert scene.standby and scene.third
+    sides, leader, chance = [scene.site, scene.standby, scene.third], scene.site, scene.chance
+    scene.note("start the third region")
+    scene.third.form()
+    for _ in range(STEPS_AMONG_THREE):
+        followers = [side for side in sides if side is not leader]
+        _require_followers(leader, followers)
+        other, step = chance.choice(followers), chance.choice(["switch", "promote", "promote", "lose", "lose leader"])
+        scene.note(f"{step}: {leader.running[0]} leads, and the other side has {other.running[0]}")
+        # Only a direct standby can take part in a switch.
+        if step == "switch" and _source_of(other) == leader.deployment.archive_url:
+            with _refusing(scene, [side for side in followers if side is not other]):
+                _switch(scene, leader, other)
+            leader = other
+        elif step in ("switch", "promote"):
+            with _refusing(scene, [side for side in followers if side is not other]):
+                _promote(scene, leader, other)
+            leader = other
+        else:
+            _lose(scene, other if step == "lose" else leader, leader, None)
+
+    def follow(side: Site, source: Site) -> None:
+        if _source_of(side) != source.deployment.archive_url:
+            repair(scene, side, chance.choice(side.running), "standby", "--of", source.deployment.archive_url)
+
+    _require_followers(leader, [side for side in sides if side is not leader])
+    if leader is not scene.site:
+        follow(scene.site, leader)
+        _switch(scene, leader, scene.site)
+    follow(scene.standby, scene.site)
+    _require_followers(scene.site, sides[1:])
+    scene.third.fleet.forget_all()
+
+
+def _promote(scene: Scene, leader: Site, standby: Site) -> None:
+    """The leader's region fails, perhaps shard by shard, or only seems to. It returns, and becomes a standby."""
+    chance, is_direct = scene.chance, _source_of(standby) == leader.deployment.archive_url
+    wait_for_present(standby)
+    is_away = chance.random() < 0.8
+    is_uneven = is_away and is_direct and chance.random() < 0.3
+    first = chance.choice(leader.wait_for_health().shards).members if is_uneven else ()
+    flags = [chance.choice(["--each-shard", "--force"])] if first else []
+    with _appending(scene, leader, standby) as (old, new):
+        with _region_away(scene, leader, first) if is_away else contextlib.nullcontext():
+            failed_at = time.time()
+            time.sleep(0 if is_direct else 2 * UPLOAD_SECONDS)
+            output = repair(scene, standby, chance.choice(standby.running), "promote", *flags)
+            promoted_at = time.time()
+            retry(partial(_require_writes, new))
+        returned_at = time.time()
+        leader.fleet.wait_until(partial(_require_role, leader, "superseded"))
+        time.sleep(1)
+    lists, found = _lists(standby), list(late_writes(old, max(promoted_at, returned_at) + FENCE_SECONDS))
+    kept_until = datetime.fromisoformat(re.findall(r"source up to (\S+Z)", output)[-1]).timestamp() - 0.1
+    lost = [each for each in old if each.lengths and all(each.value not in lists[key] for key in each.keys)]
+    if flags != ["--force"] and (dropped := [each for each in lost if each.end < failed_at - UPLOAD_SECONDS]):
+        found.append(f"the promotion has dropped {len(dropped)} uploaded writes, beginning with {dropped[0]}")
+    # After the common end of the shards, a transaction may be incomplete.
+    later = [] if flags == ["--each-shard"] else [replace(each, lengths=()) for each in old if each.end >= kept_until]
+    found += violations([each for each in old if each.end < kept_until] + later, new, lists)
+
+    leader.wait_for_health()
+    wait_for_archive(leader)
+    shown = leader.tool.run(*re.findall(r"apus (archive follow .*)", output)[-1].split())
+    found += [f"a lost write is not shown: {each}" for each in lost if f'"{each.value.decode()}"' not in shown]
+    _report(scene, found)
+    repair(scene, leader, chance.choice(leader.running), "standby")
+    wait_for_present(leader)
+
+
+def _lose(scene: Scene, side: Site, leader: Site, shard: Shard | None) -> None:
+    """Destroys a shard or all nodes of a side, and recovers it. The same side must lead afterwards."""
+    wait_for_archive(side)
+    writing = contextlib.nullcontext() if side is leader else _appending(scene, leader, leader)
+    with writing, holding(scene, shard.members if shard else side.running) as nodes:
         scene.note(f"destroy {nodes}")
         for node in nodes:
-            follower.fleet.replace_folder(node, None)
+            side.fleet.replace_folder(node, None)
         time.sleep(1)
-    if survivors := follower.running:
+    if survivors := side.running:
         for node in nodes:
             node.start()
     else:
-        disasters.rebuild(follower)
-    # New nodes with `standby-of` copy their source by themselves.
-    if survivors or is_switched:
-        disasters.recover(scene, follower, (survivors or follower.running)[0])
-    with follower.gateway() as wire:
-        if not str(reply := wire.call("DEL", "refused")).startswith(("READONLY", "LOADING")):
-            side = f"{'recovered' if survivors else 'rebuilt'} {'former source' if is_switched else 'standby'}"
-            raise Violation(f"both sides lead: a write on the {side} gets the reply {reply}")
-    follow_again(follower)
-    if found := differences(follower, data_of(leader).digests):
-        raise Violation(f"after its recovery, {found[0]}")
-    if is_switched:
-        _switch(scene, leader, follower)
+        side.fleet.forget_all()
+        side.fleet.start_all()
+    with _refusing(scene, [] if side is leader else [side]):
+        if not survivors:
+            side.wait_for_health()
+            side.shorten_node_timeout()
+        disasters.recover(scene, side, (survivors or side.running)[0])
+
+
+def _require_followers(leader: Site, followers: Sequence[Site]) -> None:
+    """One side takes writes, and the others get all its data, if need be by the remedy of their finding."""
+    leader.send([("DEL", "taken")])
+    for side in sorted(followers, key=lambda side: _source_of(side) != leader.deployment.archive_url):
+        with side.gateway() as wire:
+            if not str(reply := wire.call("DEL", "refused")).startswith(("READONLY", "LOADING")):
+                raise Violation(f"two sides lead: a write on the side of {side.running[0]} gets the reply {reply}")
+        follow_again(side, leader)
+        if found := differences(side, data_of(leader).digests):
+            raise Violation(f"on the side of {side.running[0]}, {found[0]}")
+
+
+def _source_of(side: Site) -> str:
+    return side.fleet.wait_until(lambda: side.fleet.healthy_layout().owner(0).fields("INFO", "standby")).get(
+        "standby_source", ""
+    )
+
+
+@contextlib.contextmanager
+def _refusing(scene: Scene, sides: Sequence[Site]) -> Iterator[None]:
+    """Checks that these sides take no write meanwhile."""
+    appends = list[Append]()
+    clients = [Appender(side, f"refused-{scene.chance.getrandbits(32):x}", appends) for side in sides]
+    with running(clients) if clients else contextlib.nullcontext():
+        yield
+    for client in clients:
+        client.disconnect()
+    _report(scene, [f"a side that does not lead has taken a write: {each}" for each in appends if each.lengths])
 
 
 def _switch(scene: Scene, leader: Site, follower: Site) -> None:
@@ -155,9 +238,9 @@ def _appending(scene: Scene, *sites: Site) -> Iterator[tuple[list[Append], list[
 
 
 @contextlib.contextmanager
-def _region_away(scene: Scene, first: Sequence[Server]) -> Iterator[None]:
+def _region_away(scene: Scene, site: Site, first: Sequence[Server]) -> Iterator[None]:
     """The nodes stand still. A kill could leave a shard without its data, which is a disaster of its own."""
-    with holding(scene, [*first, *(node for node in scene.site.running if node not in first)]) as nodes:
+    with holding(scene, [*first, *(node for node in site.running if node not in first)]) as nodes:
         for index, node in enumerate(nodes):
             if first and index == len(first):
                 time.sleep(2 * UPLOAD_SECONDS)

@@ -56,6 +56,7 @@ class Effects:
 class Scene:
     site: Site
     standby: Site | None
+    third: Site | None
     ballast: Ballast
     ledger: Ledger
     #: Sends a pipeline to each node that is about to be killed.

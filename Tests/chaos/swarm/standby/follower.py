@@ -10,6 +10,7 @@ from servers import Unsettled
 from swarm.catalog import DISASTERS, Fault
 from swarm.checks.digests import Digests
 from swarm.clients.client import running
+from swarm.deployment import STANDBY_SHAPE, THIRD_SHAPE
 from swarm.faults.scene import Effects
 from swarm.site import Site
 from swarm.standby.bank import Audits, Bank, Transfers
@@ -22,7 +23,9 @@ FAULTS_PER_ROUND = 2
 
 class Follower:
     def __init__(self, source: Site) -> None:
-        self.site = standby_of(source)
+        self.site = standby_of(source, STANDBY_SHAPE)
+        #: Its nodes run only during the operation `three-regions`.
+        self.third = standby_of(source, THIRD_SHAPE)
         self._source = source
         self._faults = Faults(self.site)
         # Each round has a new bank, because an eviction spoils the sum for good.
@@ -61,7 +64,7 @@ class Follower:
         """Some operations change data without the log, so the standby may need a new copy."""
         if operation in DISASTERS:
             self._follow_again()
-        if operation in (Fault.LOSE_STANDBY, Fault.PROMOTE):
+        if operation in (Fault.LOSE_STANDBY, Fault.PROMOTE, Fault.THREE_REGIONS):
             self._copies.accept(wait_for_present(self.site))
         if operation is Fault.ROLLBACK:
             self._copies.allow_for_rollback(shard)

@@ -4,6 +4,7 @@ import time
 from dataclasses import replace
 
 from servers import Server, Unsettled, Violation
+from settings import Shape
 from swarm.checks.digests import Digests, Original, difference
 from swarm.site import Site
 from swarm.tool import Failed
@@ -12,10 +13,10 @@ from swarm.tool import Failed
 MEMORY_FACTOR = 4
 
 
-def standby_of(source: Site) -> Site:
+def standby_of(source: Site, shape: Shape) -> Site:
     """Returns a cluster whose nodes have not started yet."""
     sizes = replace(source.draw.sizes, memory_bytes=MEMORY_FACTOR * source.draw.sizes.memory_bytes)
-    return Site(source.world, replace(source.draw, sizes=sizes), source)
+    return Site(source.world, replace(source.draw, sizes=sizes), source, shape)
 
 
 def role_of(node: Server) -> str:
@@ -39,8 +40,9 @@ def wait_for_present(standby: Site) -> int:
         raise Violation(str(reason)) from reason
 
 
-def follow_again(standby: Site) -> None:
+def follow_again(standby: Site, leader: Site | None = None) -> None:
     """Waits for the present. A standby that reports that it cannot go on gets the manual's remedy, a new copy."""
+    source = ["--of", leader.deployment.archive_url] if leader else []
     now_milliseconds = 1000 * time.time() + 100
 
     def require_progress_or_error() -> None:
@@ -49,7 +51,7 @@ def follow_again(standby: Site) -> None:
         if state.get("standby_error"):
             standby.note(f"let the standby copy again, because it says: {state['standby_error']}")
             try:
-                standby.deployment.run_cluster_tool(keeper.host, "standby", "--yes")
+                standby.deployment.run_cluster_tool(keeper.host, "standby", *source, "--yes")
             except Failed as refusal:  # The archive may have no later time yet.
                 raise Unsettled(str(refusal)) from refusal
         elif int(state.get("standby_applied_time", 0)) < now_milliseconds:
