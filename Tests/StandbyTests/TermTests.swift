@@ -16,9 +16,9 @@ private func term(_ number: Int, _ cause: Term.Cause, by leader: String, group: 
     return Term(group: group, number: number, id: id, cause: cause, leader: leader, sides: sides, time: 500)
 }
 
-private func standing(own: Term? = nil, _ others: Term...) -> Standing {
-    let entries = others.map { Standing.Entry(term: $0, isOwn: false) }
-    return Standing(archiveID: 9, entries + [own].compactMap { $0.map { Standing.Entry(term: $0, isOwn: true) } })
+private func leadership(own: Term? = nil, _ others: Term...) -> Leadership {
+    let entries = others.map { Leadership.Entry(term: $0, isOwn: false) }
+    return Leadership(archiveID: 9, entries + [own].compactMap { $0.map { Leadership.Entry(term: $0, isOwn: true) } })
 }
 
 private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
@@ -28,21 +28,23 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
 }
 
 @Suite struct `The terms of an archive` {
-    private let (east, west, north) = ("s3://east", "s3://west", "s3://north")
+    private let east = "s3://east"
+    private let west = "s3://west"
+    private let north = "s3://north"
 
     @Test func `stop a side without a record unless it leads`() {
         let note = term(2, .following, by: west)
 
-        #expect(standing().deposal(of: .absent, progress(nil)) == nil)
-        #expect(standing(own: term(1, .switchover, by: east), note).deposal(of: .absent, progress(nil)) == note)
-        #expect(standing(own: term(3, .switchover, by: east), note).deposal(of: .absent, progress(nil)) == nil)
+        #expect(leadership().deposal(of: .absent, progress(nil)) == nil)
+        #expect(leadership(own: term(1, .switchover, by: east), note).deposal(of: .absent, progress(nil)) == note)
+        #expect(leadership(own: term(3, .switchover, by: east), note).deposal(of: .absent, progress(nil)) == nil)
     }
 
     @Test func `stop a leader only by a later term`() {
         let own = term(3, .promotion, by: east)
 
         let verdicts = [(2, Term.Cause.promotion), (3, .following), (3, .promotion), (4, .following)].map {
-            standing(term($0, $1, by: west)).deposal(of: .leading, progress(own)) != nil
+            leadership(term($0, $1, by: west)).deposal(of: .leading, progress(own)) != nil
         }
 
         #expect(verdicts == [false, false, true, true])
@@ -51,7 +53,7 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
     @Test func `stop both sides that claim one number`() {
         let (own, other) = (term(3, .promotion, by: east), term(3, .promotion, by: west))
 
-        let both = standing(own: own, other)
+        let both = leadership(own: own, other)
 
         #expect(both.ownClaim == nil && both.deposal(of: .leading, progress(own)) == other)
         #expect(both.explain(other, at: east).hasPrefix("This side and the side of s3://west were promoted at once"))
@@ -60,12 +62,12 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
     @Test func `let a former source follow through later switches, but not through a promotion`() {
         let yielded = progress(term(1, .following, by: west))
 
-        #expect(standing(term(4, .switchover, by: north)).deposal(of: .yielded, yielded) == nil)
-        #expect(standing(term(4, .promotion, by: north)).deposal(of: .yielded, yielded) != nil)
+        #expect(leadership(term(4, .switchover, by: north)).deposal(of: .yielded, yielded) == nil)
+        #expect(leadership(term(4, .promotion, by: north)).deposal(of: .yielded, yielded) != nil)
     }
 
     @Test func `stop a leader of version 1_3 only if they began after its lead`() {
-        let later = standing(term(1, .promotion, by: west))
+        let later = leadership(term(1, .promotion, by: west))
 
         #expect(later.deposal(of: .leading, progress(nil, leadTime: 400)) != nil)
         #expect(later.deposal(of: .leading, progress(nil, leadTime: 600)) == nil)
@@ -73,12 +75,12 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
 
     @Test func `give a promotion a greater number, and all sides of its group`() {
         let others = [
-            east: standing(term(4, .following, by: west, sides: ["s3://gone", "s3://left", north])),
-            west: standing(own: term(7, .switchover, by: west, sides: [east])),
-            "s3://left": standing(own: term(20, .detachment, by: "s3://left", group: 2)),
+            east: leadership(term(4, .following, by: west, sides: ["s3://gone", "s3://left", north])),
+            west: leadership(own: term(7, .switchover, by: west, sides: [east])),
+            "s3://left": leadership(own: term(20, .detachment, by: "s3://left", group: 2)),
         ]
 
-        let next = standing().nextTerm(
+        let next = leadership().nextTerm(
             .promotion,
             leader: north,
             after: progress(nil),
@@ -95,7 +97,7 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
     @Test func `give a detachment a group of its own`() {
         let note = term(4, .following, by: east, sides: [west])
 
-        let next = standing(note).nextTerm(
+        let next = leadership(note).nextTerm(
             .detachment,
             leader: north,
             after: progress(note),
@@ -106,14 +108,14 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
         )
 
         #expect(next.group == 5 && next.sides.isEmpty && next.outranks(note))
-        #expect(standing(own: next).claims(against: term(1, .switchover, by: east)).isEmpty)
+        #expect(leadership(own: next).claims(against: term(1, .switchover, by: east)).isEmpty)
     }
 
     @Test func `show a later claim below a note`() {
         let later = term(3, .promotion, by: north)
 
         #expect(
-            standing(term(4, .following, by: north), later).claims(against: term(2, .promotion, by: west)) == [later]
+            leadership(term(4, .following, by: north), later).claims(against: term(2, .promotion, by: west)) == [later]
         )
     }
 
@@ -121,8 +123,8 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
         var state = try StandbyState([(StandbyRecord(.following), 0)])
         (state.progress.offer, state.progress.offerTerm) = (9, 2)
 
-        #expect(state.hasOffer(own: standing(term(1, .promotion, by: east)), source: standing()))
-        #expect(!state.hasOffer(own: standing(), source: standing(own: term(3, .promotion, by: east))))
+        #expect(state.hasOffer(own: leadership(term(1, .promotion, by: east)), source: leadership()))
+        #expect(!state.hasOffer(own: leadership(), source: leadership(own: term(3, .promotion, by: east))))
     }
 
     @Test func `let new nodes lead only when the archive has admitted them`() throws {
@@ -163,8 +165,8 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
                 refusalCount += 1
                 continue
             }
-            let next = standing().nextTerm(.promotion, leader: east, after: damaged, source: west, [:], id: 1, at: 1)
-            _ = damaged.term.map { standing($0).explain($0, at: next.name) }
+            let next = leadership().nextTerm(.promotion, leader: east, after: damaged, source: west, [:], id: 1, at: 1)
+            _ = damaged.term.map { leadership($0).explain($0, at: next.name) }
         }
         #expect(refusalCount > 100)
     }

@@ -19,9 +19,9 @@ extension Applier {
             // A shard may have marked its record since the last batch.
             if !follower.isEndingCopy { data.forgetState() }
             try renewCancelledIdentity()
-            let standing = try? terms.own.standing()
-            fields["archive-id"] = standing?.archiveID.map { "\($0)" }
-            fields["has-claim"] = standing?.ownClaim.map { "\($0.cause != .detachment)" }
+            let leadership = try? terms.own.leadership()
+            fields["archive-id"] = leadership?.archiveID.map { "\($0)" }
+            fields["has-claim"] = leadership?.ownClaim.map { "\($0.cause != .detachment)" }
         case .hurry where !refusesWrites:
             // Reading all records would make the clients wait.
             return ["role": "\(node.core.standbyRecord.role)", "log-time": "\(node.storage.logicalClock.time())"]
@@ -82,7 +82,7 @@ extension Applier {
 
     private func resume() throws {
         guard refusesWrites else { return }
-        guard let term = try terms.own.standing().ownClaim else {
+        guard let term = try terms.own.leadership().ownClaim else {
             throw ArchiveError("Its archive does not say that this side leads.")
         }
         data.forgetState()
@@ -97,10 +97,10 @@ extension Applier {
 
     private func foresee() throws -> [String: String] {
         let state = try data.state()
-        let (standings, errors) = terms.survey(from: state.progress.url, state.progress)
+        let (leaderships, errors) = terms.survey(from: state.progress.url, state.progress)
         var fields = ["unreachable": errors.keys.sorted().joined(separator: " ")]
-        fields["leader"] = standings[state.progress.url].flatMap { $0.ownClaim == nil ? $0.newest?.leader : nil }
-        guard state.role == .following, standings[state.progress.url] != nil,
+        fields["leader"] = leaderships[state.progress.url].flatMap { $0.ownClaim == nil ? $0.newest?.leader : nil }
+        guard state.role == .following, leaderships[state.progress.url] != nil,
             let end = try? follower.open(state.progress.url).unevenEnd()
         else { return fields }
         (fields["uneven-end"], fields["common-time"]) = ("\(end)", "\(end.commonWallTime)")
@@ -155,7 +155,7 @@ extension Applier {
 
     private func requireNoSuccessor(of url: String) throws {
         let source = terms.store(at: url)
-        guard try source.standing().successor != nil || source.fence()?.hasTerm == false else { return }
+        guard try source.leadership().successor != nil || source.fence()?.hasTerm == false else { return }
         throw ArchiveError("Another standby of the source was promoted, and may take writes.")
     }
 

@@ -59,7 +59,7 @@ final class Applier {
 
     func advance(_ limit: ApplyLimit) throws -> Follower.Outcome {
         let state = try data.state()
-        let ownClaim = state.role == .absent ? (try? terms.own.standing())?.ownClaim : nil
+        let ownClaim = state.role == .absent ? (try? terms.own.leadership())?.ownClaim : nil
         switch state.duty(refusesWrites: refusesWrites, ownClaim: ownClaim, isAdmitted: terms.isAdmitted) {
         case .rest:
             data.forgetState()
@@ -110,7 +110,7 @@ final class Applier {
         let state = try data.state()
         guard state.role == .following, state.progress.offer != 0, try !renewCancelledIdentity() else { return false }
         // A server that was started on the files of a standby has its identity, but not its archive.
-        guard try state.hasOffer(own: terms.own.standing(), source: terms.store(at: state.progress.url).standing()),
+        guard try state.hasOffer(own: terms.own.leadership(), source: terms.store(at: state.progress.url).leadership()),
             node.archiver.status?.health != .failing
         else { return false }
         let term = terms.claim(.switchover, after: state.progress)
@@ -156,7 +156,7 @@ final class Applier {
         guard let term = progress.term, term.isClaim else {
             // Version 1.3 has begun this lead.
             guard terms.isAdmitted else { return try writeFence(progress) }
-            let term = try terms.own.standing().ownClaim ?? terms.claim(.switchover, after: StandbyProgress())
+            let term = try terms.own.leadership().ownClaim ?? terms.claim(.switchover, after: StandbyProgress())
             try changeLeader { $0.progress.term = term }
             return try writeFence(progress)
         }

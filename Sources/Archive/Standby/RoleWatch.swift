@@ -31,11 +31,11 @@ final class RoleWatch {
     func look(serves: Bool) throws -> Verdict {
         let (record, mode) = (node.core.standbyRecord, node.core.conditions.current.standby)
         guard !mode.isOn || serves && [.yielding, .yielded].contains(record.role) else { return .mayGoOn }
-        let (standing, url) = (try own.standing(), node.currentConfiguration.archive.url)
-        isDetached = standing.ownClaim?.cause == .detachment
+        let (leadership, url) = (try own.leadership(), node.currentConfiguration.archive.url)
+        isDetached = leadership.ownClaim?.cause == .detachment
         var progress = try StandbyProgress(of: record)
-        if let term = standing.deposal(of: record.role, progress) {
-            (progress.url, progress.failure, progress.term) = (term.leader, standing.explain(term, at: url), term)
+        if let term = leadership.deposal(of: record.role, progress) {
+            (progress.url, progress.failure, progress.term) = (term.leader, leadership.explain(term, at: url), term)
         } else if let fence = try own.fence() {
             guard fence.stops(record.role, progress) else {
                 if serves, record.role == .leading { try own.removeFence() }

@@ -155,7 +155,7 @@ package final class Standby: StandbyService {
         let watch = RoleWatch(node, own)
         var (applier, schedule, failureCount) = (Applier?.none, LookSchedule(), 0)
         // Most sides have never had a standby, and need not wait until they have loaded their files.
-        if (try? own.standing().newest == nil && own.fence() == nil) == true { hold(.none) }
+        if (try? own.leadership().newest == nil && own.fence() == nil) == true { hold(.none) }
         while !node.lifecycle.hasEnded {
             let (conditions, start) = (node.core.conditions.current, Clock.steadyMilliseconds())
             applier = conditions.isLoadedPrimary && mustApply(conditions) ? applier ?? Applier(node, own) : nil

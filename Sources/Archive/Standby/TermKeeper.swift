@@ -1,4 +1,4 @@
-// Begins the terms of a side, and keeps the archives of its group informed. `Standing` has the rules.
+// Begins the terms of a side, and keeps the archives of its group informed. `Leadership` has the rules.
 //
 // The record has a term before any archive has it. So each step here may be repeated, by any applier.
 
@@ -50,30 +50,31 @@ final class TermKeeper {
     ///
     /// - Returns: also why the others cannot be read.
     func survey(from source: String, _ progress: StandbyProgress) -> (
-        standings: [String: Standing], errors: [String: String]
+        leaderships: [String: Leadership], errors: [String: String]
     ) {
-        var (standings, errors) = ([String: Standing](), [String: String]())
+        var (leaderships, errors) = ([String: Leadership](), [String: String]())
         var due = ([source] + (progress.term?.archives ?? []))[...]
-        while let url = due.popFirst(), standings.count + errors.count <= 2 * Term.sideLimit {
-            guard !url.isEmpty, !isOwn(url), standings[url] == nil, errors[url] == nil else { continue }
-            do { standings[url] = try store(at: url).standing() } catch { errors[url] = "\(error)" }
-            if url == source { due += standings[url]?.newest?.archives ?? [] }
+        while let url = due.popFirst(), leaderships.count + errors.count <= 2 * Term.sideLimit {
+            guard !url.isEmpty, !isOwn(url), leaderships[url] == nil, errors[url] == nil else { continue }
+            do { leaderships[url] = try store(at: url).leadership() } catch { errors[url] = "\(error)" }
+            if url == source { due += leaderships[url]?.newest?.archives ?? [] }
         }
-        return (standings, errors)
+        return (leaderships, errors)
     }
 
     /// Returns a term that this side leads.
     func claim(_ cause: Term.Cause, after progress: StandbyProgress) -> Term {
         // A switch has just read its source, and the writes wait.
-        let standings =
+        let leaderships =
             cause == .promotion
-            ? survey(from: progress.url, progress).standings : standing(of: cause == .switchover ? progress.url : "")
+            ? survey(from: progress.url, progress).leaderships
+            : leadership(of: cause == .switchover ? progress.url : "")
         return next(
             cause,
             leader: node.currentConfiguration.archive.url,
             after: progress,
             source: progress.url,
-            standings
+            leaderships
         )
     }
 
@@ -81,9 +82,9 @@ final class TermKeeper {
     ///
     /// - Parameter isSuccessor: whether this side yields to the side of that archive, which does not lead yet.
     func note(following source: String, after progress: StandbyProgress, isSuccessor: Bool = false) -> Term {
-        let standings = standing(of: source)
-        let leader = isSuccessor || standings[source]?.ownClaim != nil ? nil : standings[source]?.newest?.leader
-        return next(.following, leader: leader ?? source, after: progress, source: source, standings)
+        let leaderships = leadership(of: source)
+        let leader = isSuccessor || leaderships[source]?.ownClaim != nil ? nil : leaderships[source]?.newest?.leader
+        return next(.following, leader: leader ?? source, after: progress, source: source, leaderships)
     }
 
     /// Writes a term into the own archive, unless that refuses this node.
@@ -103,15 +104,15 @@ final class TermKeeper {
         // The finding `failing-archive` reports a failure of the own store.
         try? publish(term)
         if isUrgent { retryTimes = [:] }
-        let ownID = (try? own.standing())?.archiveID
+        let ownID = (try? own.leadership())?.archiveID
         for url in term.sides where !isOwn(url) && isDue(url) {
             let start = Clock.steadyMilliseconds()
             do {
-                let standing = try store(at: url).standing()
-                guard standing.archiveID != nil else { throw ArchiveError("There is no archive.") }
-                guard standing.archiveID != ownID else { continue }
-                if standing.lacks(term) { try store(at: url).write(term, isOwn: false) }
-                for later in standing.claims(against: term) { try depose(by: later) }
+                let leadership = try store(at: url).leadership()
+                guard leadership.archiveID != nil else { throw ArchiveError("There is no archive.") }
+                guard leadership.archiveID != ownID else { continue }
+                if leadership.lacks(term) { try store(at: url).write(term, isOwn: false) }
+                for later in leadership.claims(against: term) { try depose(by: later) }
             } catch {
                 errors[url] = "\(url): \(error)"
                 if Clock.steadyMilliseconds() - start > 1000 { retryTimes[url] = start + Self.retryMilliseconds }
@@ -127,23 +128,23 @@ final class TermKeeper {
     ///
     /// - Returns: the new note for its record, if it needs one.
     func review(_ progress: StandbyProgress) throws -> Term? {
-        let (source, standing) = (try store(at: progress.url).standing(), (try? own.standing()) ?? Standing())
-        if let claim = standing.ownClaim, isAdmitted, progress.term.map({ !$0.outranks(claim) }) != false {
+        let (source, leadership) = (try store(at: progress.url).leadership(), (try? own.leadership()) ?? Leadership())
+        if let claim = leadership.ownClaim, isAdmitted, progress.term.map({ !$0.outranks(claim) }) != false {
             failure = "Its own archive says that this side leads. Promote it with --force, or let it copy again."
             return nil
         }
-        failure = source.successor.map { Standing.explainSupersededSource(leader: $0.leader) }
+        failure = source.successor.map { Leadership.explainSupersededSource(leader: $0.leader) }
         let wanted = note(following: progress.url, after: progress)
-        guard let present = progress.term, !standing.needsNote(of: wanted, after: present) else { return wanted }
+        guard let present = progress.term, !leadership.needsNote(of: wanted, after: present) else { return wanted }
         try publish(present)
-        try adoptArchive(with: standing, interval: progress.intervalMilliseconds)
+        try adoptArchive(with: leadership, interval: progress.intervalMilliseconds)
         return nil
     }
 
     /// A standby of new nodes continues the archive of the lost ones, if that names another leader and no longer grows.
-    private func adoptArchive(with standing: Standing, interval: Int64) throws {
-        guard node.archiver.status?.failure?.hasPrefix(ArchiveStatus.foreignOwner) == true, standing.newest != nil,
-            standing.ownClaim == nil, let archive = try own.archive()
+    private func adoptArchive(with leadership: Leadership, interval: Int64) throws {
+        guard node.archiver.status?.failure?.hasPrefix(ArchiveStatus.foreignOwner) == true, leadership.newest != nil,
+            leadership.ownClaim == nil, let archive = try own.archive()
         else { return foreignEnd = nil }
         var end = try foreignEnd?.time ?? archive.report()?.lastTime ?? 0
         try archive.list("log", from: end) { name in
@@ -163,11 +164,11 @@ final class TermKeeper {
     /// The shards read only their own archive. A side without one learns of the later term from its applier.
     private func depose(by later: Term) throws {
         guard isAdmitted else { return deposal = later }
-        if try own.standing().lacks(later) { try own.write(later, isOwn: false) }
+        if try own.leadership().lacks(later) { try own.write(later, isOwn: false) }
     }
 
-    private func standing(of url: String) -> [String: Standing] {
-        url.isEmpty ? [:] : (try? store(at: url).standing()).map { [url: $0] } ?? [:]
+    private func leadership(of url: String) -> [String: Leadership] {
+        url.isEmpty ? [:] : (try? store(at: url).leadership()).map { [url: $0] } ?? [:]
     }
 
     private func next(
@@ -175,9 +176,9 @@ final class TermKeeper {
         leader: String,
         after progress: StandbyProgress,
         source: String,
-        _ others: [String: Standing]
+        _ others: [String: Leadership]
     ) -> Term {
-        ((try? own.standing()) ?? Standing()).nextTerm(
+        ((try? own.leadership()) ?? Leadership()).nextTerm(
             cause,
             leader: leader,
             after: progress,

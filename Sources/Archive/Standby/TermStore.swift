@@ -16,7 +16,7 @@ final class TermStore {
 
     private let settings: () -> ArchiveSettings
     private var opened: (settings: ArchiveSettings, store: any ObjectStore)?
-    private var known: (hint: [UInt8]?, standing: Standing, steadyTime: Int64)?
+    private var known: (hint: [UInt8]?, leadership: Leadership, steadyTime: Int64)?
 
     /// - Parameter settings: they may change at any time. With an empty URL, there is no archive.
     init(_ settings: @escaping () -> ArchiveSettings) { self.settings = settings }
@@ -24,13 +24,13 @@ final class TermStore {
     /// Returns nil if there is none yet.
     func archive() throws -> Archive? { try withStore { try Archive($0, Envelope(keyFile: $1.encryptionKeyFile)) } }
 
-    func standing() throws -> Standing {
+    func leadership() throws -> Leadership {
         let (hint, now) = (
             try withStore { store, _ in try store.get(Self.hintName)?.array }, Clock.steadyMilliseconds()
         )
-        if let known, known.hint == hint, now - known.steadyTime < Self.listMilliseconds { return known.standing }
-        guard let archive = try archive() else { return Standing() }
-        var (names, entries) = ([String](), [Standing.Entry]())
+        if let known, known.hint == hint, now - known.steadyTime < Self.listMilliseconds { return known.leadership }
+        guard let archive = try archive() else { return Leadership() }
+        var (names, entries) = ([String](), [Leadership.Entry]())
         try archive.store.list("terms") { name in
             names.append(name)
             return true
@@ -39,15 +39,15 @@ final class TermStore {
             let entry = try archive.findRenewable(name) { bytes in
                 var reader = WireReader(bytes)
                 let isOwn = try reader.flag()
-                return Standing.Entry(term: try Term(from: &reader), isOwn: isOwn)
+                return Leadership.Entry(term: try Term(from: &reader), isOwn: isOwn)
             }
             guard let entry else { continue }
             if entries.contains(where: { $0.term.isClaim && $0.term.number > entry.term.number }) { break }
             entries.append(entry)
         }
-        let standing = Standing(archiveID: archive.id, entries)
-        known = (hint, standing, now)
-        return standing
+        let leadership = Leadership(archiveID: archive.id, entries)
+        known = (hint, leadership, now)
+        return leadership
     }
 
     func write(_ term: Term, isOwn: Bool) throws {

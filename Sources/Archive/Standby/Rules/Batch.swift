@@ -93,7 +93,7 @@ struct Batch {
             case .superseded:
                 .init(
                     wallTime: min(wallTime, next.progress.upstream?.wallTime ?? .max),
-                    failure: Standing.explainSupersededSource(leader: source.url)
+                    failure: Leadership.explainSupersededSource(leader: source.url)
                 )
             default: nil
             }

@@ -82,7 +82,7 @@ struct StandbyState: Equatable {
     }
 
     /// Whether the source has yielded to this standby, and no promotion has followed.
-    func hasOffer(own: Standing, source: Standing) -> Bool {
+    func hasOffer(own: Leadership, source: Leadership) -> Bool {
         role == .following && progress.offer != 0 && own.archiveID == progress.offer
             && (progress.offerTerm == 0
                 || ![own, source].flatMap(\.entries).contains {
@@ -119,7 +119,7 @@ struct StandbyState: Equatable {
 
     /// - Parameters:
     ///   - refusesWrites: whether the node of the applier does.
-    ///   - ownClaim: see `Standing`. Only a side without records needs it.
+    ///   - ownClaim: see `Leadership`. Only a side without records needs it.
     ///   - isAdmitted: whether the own archive takes the uploads of this side.
     func duty(refusesWrites: Bool, ownClaim: Term? = nil, isAdmitted: Bool = false) -> Duty {
         guard fault.isEmpty || role == .copying else {

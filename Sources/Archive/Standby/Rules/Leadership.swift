@@ -5,7 +5,7 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusFeed
 
-struct Standing: Equatable, Sendable {
+struct Leadership: Equatable, Sendable {
     struct Entry: Equatable, Sendable {
         let term: Term
         /// Whether the side of this archive has begun the term. URLs cannot tell that, because an archive may move.
@@ -79,14 +79,14 @@ struct Standing: Equatable, Sendable {
     /// Returns a term whose number is greater than all that a side knows.
     ///
     /// - Parameters:
-    ///   - self: the standing of the side's own archive.
+    ///   - self: the leadership of the side's own archive.
     ///   - others: those of the other archives that it could read, by their URLs.
     func nextTerm(
         _ cause: Term.Cause,
         leader: String,
         after progress: StandbyProgress,
         source: String,
-        _ others: [String: Standing],
+        _ others: [String: Leadership],
         id: UInt64,
         at time: Int64
     ) -> Term {
@@ -114,7 +114,7 @@ struct Standing: Equatable, Sendable {
         return term
     }
 
-    /// Whether a standby with this standing and this term must note anew who leads.
+    /// Whether a standby with this leadership and this term must note anew who leads.
     func needsNote(of wanted: Term, after present: Term?) -> Bool {
         guard let present, !present.isClaim, (present.group, present.leader) == (wanted.group, wanted.leader) else {
             return true
