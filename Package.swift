@@ -187,6 +187,7 @@ let package = Package(
         floor(
             "Feed",
             on: ["Protocol", "Cluster", "Commands", "Engine", "Transactions", "LogFormat", "Storage", "Archive"]
+                + ["Keyspace", "Persistence", "Features"]
         ),
         floor("Extraction", on: belowServer + ["Server", "NodeCommands", "Admin", "Feed"]),
         floor("Standby", on: belowServer + ["Server", "Features", "Admin", "Feed", "Extraction"], settings: small),

@@ -38,21 +38,29 @@ extension ArchiveReader {
     /// Passes the data of a logical time to `output` as RDB files, with nil after each. They include the expired keys.
     ///
     /// - Returns: the feed of the later changes. It also has the rest of the transactions that are open in the files.
-    package mutating func copy(at time: Int64, to output: @escaping @Sendable (Bytes?) throws -> Void) throws -> Feed {
+    package mutating func copy(
+        at time: Int64,
+        for purpose: CopyPurpose = .standby,
+        to output: @escaping @Sendable (Bytes?) throws -> Void
+    ) throws -> Feed {
         let feed = try feed(after: time)
         guard let cut = try archive.resolve(cut(at: time)) else { throw failure("The log of the chosen time is gone.") }
         do {
-            let openIntents = try CutWriter(cut, catalog, archive, reporter, space: space).export(to: output)
+            var writer = CutWriter(cut, catalog, archive, reporter, space: space, renamings: renamings)
+            writer.purpose = purpose
+            let openIntents = try writer.export(to: output) { try changes(releasing: $0, of: $1, after: cut) }
             try feed.noteCopy(of: cut, openIntents: openIntents)
         } catch let error as ArchiveError
             where error.badObject != nil && !faults.contains(where: { $0.badObject == error.badObject })
         {
             // An older base may serve. The files that were passed already then come again.
             try leaveOut([error])
-            return try copy(at: time, to: output)
+            return try copy(at: time, for: purpose, to: output)
         }
         return feed
     }
+
+    package func wallTime(at time: Int64) -> Int64 { catalog.wallTime(at: time) }
 
     /// The object with the users and indexes of a logical time.
     package func definitions(at time: Int64) -> ObjectName? {

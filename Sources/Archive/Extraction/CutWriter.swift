@@ -6,6 +6,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusCoordination
+internal import ApusFeed
 internal import ApusLogFormat
 internal import ApusProtocol
 internal import ApusStorage
@@ -17,6 +18,7 @@ struct CutWriter {
     var laterDecisions: [TransactionID: CommitDecision] = [:]
     /// See `ArchiveReader.isForRecovery`.
     var isForRecovery = false
+    var purpose = CopyPurpose.standby
     private let archive: Archive
     private let catalog: Catalog
     private let cut: Cut
@@ -94,11 +96,37 @@ struct CutWriter {
     /// Passes each shard to `output` as an RDB file, with nil after it. Returns the intents that are open.
     ///
     /// The keys that are imported one by one come first, so that those of their source replace them.
-    func export(to output: @escaping @Sendable (Bytes?) throws -> Void) throws -> [TimelineID: Set<TransactionID>] {
-        func pass(_ slots: SlotSet, of node: ScratchNode, without departed: [ImportedWrites] = []) throws {
+    ///
+    /// - Parameter releases: gives the changes of some open intents of a timeline.
+    func export(
+        to output: @escaping @Sendable (Bytes?) throws -> Void,
+        releases: (Set<TransactionID>, TimelineID) throws -> [FeedChange]
+    ) throws -> [TimelineID: Set<TransactionID>] {
+        var (decisions, open) = (decisions, [TimelineID: Set<TransactionID>]())
+        func rebuild(_ part: Cut.Part, observer: (LogReader.Entry, CommandTable) -> Void = { _, _ in }) throws
+            -> ScratchNode
+        {
+            let ((node, intents), timeline) = (
+                try replay(part, observer: observer), part.route.legs.last?.timeline.id ?? 0
+            )
+            let decided = try intents.filter {
+                try purpose != .standby && decisions.decision(of: $0.intent.id, since: $0.since) != nil
+            }.map(\.intent.id)
+            open[timeline] = Set(intents.map(\.intent.id)).subtracting(decided)
+            if !decided.isEmpty { try node.run(releases(Set(decided), timeline)) }
+            return node
+        }
+        func pass(_ slots: SlotSet, of node: ScratchNode, without departed: [ImportedWrites] = [], hasDefinitions: Bool)
+            throws
+        {
             guard !node.hasPartialCopy else { throw PartialCopy() }
             let failure = Mutex<(any Error)?>(nil)
-            _ = node.dump(slots, without: departed, aliveAt: .min, hasDefinitions: true) { piece in
+            _ = node.dump(
+                slots,
+                without: departed,
+                aliveAt: .min,
+                hasDefinitions: hasDefinitions || purpose == .standby
+            ) { piece in
                 guard failure.withLock({ $0 == nil }) else { return }
                 do { try output(piece) } catch { failure.withLock { $0 = error } }
             }
@@ -107,14 +135,15 @@ struct CutWriter {
         }
         let departed = try cut.parts.filter { !$0.importing.isEmpty }.map { part in
             var writes = ImportedWrites(in: part.importing, since: cut.time - Catalog.toleranceMilliseconds)
-            try pass(part.importing, of: replay(part) { writes.follow($0, $1) }.node)
+            try pass(part.importing, of: rebuild(part) { writes.follow($0, $1) }, hasDefinitions: false)
             return writes
         }
-        var open: [TimelineID: Set<TransactionID>] = [:]
         for part in cut.parts {
-            let (node, intents) = try replay(part)
-            try pass(part.slots, of: node, without: departed)
-            open[part.route.legs.last?.timeline.id ?? 0] = Set(intents.map(\.intent.id))
+            let node = try rebuild(part)
+            if purpose == .comparison, part.slots.contains(0), let definitions = try definitions(of: part) {
+                try node.adopt(SharedTable(merging: [definitions]))
+            }
+            try pass(part.slots, of: node, without: departed, hasDefinitions: part.slots.contains(0))
         }
         return open
     }
@@ -172,7 +201,8 @@ struct CutWriter {
         let node = try ScratchNode(
             databaseCount: notes.map(\.databaseCount).max() ?? 1,
             memoryLimit: limit,
-            tierFolder: space.folder
+            tierFolder: space.folder,
+            dumpVersion: purpose == .feed ? .redis88 : nil
         )
         var archive = self.archive
         if limit > 0 { archive.readAheadByteLimit = min(archive.readAheadByteLimit, limit / 16) }
@@ -245,6 +275,16 @@ struct CutWriter {
             reporter
         )
     }
+}
+
+package enum CopyPurpose {
+    /// Open transactions stay open, and each file has the functions.
+    case standby
+    /// Each transaction that was decided is whole, as at a cursor. Only the owner of slot 0 gives the functions. The files
+    /// have the format whose payloads keep all parts of a stream.
+    case feed
+    /// As `feed`, but with the present indexes of a cluster, and in the usual format.
+    case comparison
 }
 
 /// The error for a time at which the archived side was a standby in the middle of a copy.

@@ -7,6 +7,7 @@ internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
+internal import ApusFeed
 internal import ApusKeyspace
 internal import ApusLogFormat
 internal import ApusNodeCommands
@@ -52,8 +53,9 @@ final class ScratchNode {
     private var settings = ReplaySettings()
 
     /// - Parameter memoryLimit: beyond it, values go to a file in `tierFolder`; 0 for none.
-    init(databaseCount: Int, memoryLimit: Int = 0, tierFolder: String = "") throws {
+    init(databaseCount: Int, memoryLimit: Int = 0, tierFolder: String = "", dumpVersion: DumpVersion? = nil) throws {
         var configuration = Configuration()
+        if let dumpVersion { configuration.leastDumpVersion = dumpVersion }
         if memoryLimit > 0 {
             (configuration.maxMemory, configuration.cold.tierFolder) = (memoryLimit, tierFolder)
             configuration.cold.tierByteLimit = max(1, (Files.freeByteCount(in: tierFolder) ?? 1 << 40) / 2)
@@ -121,6 +123,14 @@ final class ScratchNode {
                     + "pass --rename-command ORIGINAL=\(command[0].text). Otherwise it needs a newer version of Apus."
             )
         }
+    }
+
+    func run(_ changes: [FeedChange]) throws {
+        for change in changes {
+            let selection = OwnedArguments(["SELECT", "\(change.database)"].map { Array($0.utf8) })
+            for words in [selection, change.words] { try withExtendedLifetime(words) { try run(words.arguments) } }
+        }
+        try finishLog()
     }
 
     /// Waits until all commands have run.

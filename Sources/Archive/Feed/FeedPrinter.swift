@@ -4,6 +4,7 @@ internal import ApusArchive
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
+internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusStorage
 internal import FoundationEssentials
@@ -34,6 +35,9 @@ package struct FeedPrinter {
         end
         """
 
+    /// Set from a snapshot in RESP until its reader has caught up.
+    package var postponement: Postponement?
+    private let values = PortableValues()
     private let format: Format
     private let patterns: [[UInt8]]
     private var output: [UInt8] = []
@@ -65,30 +69,76 @@ package struct FeedPrinter {
         for entry in step.entries {
             let changes = patterns.isEmpty ? entry.changes : entry.changes.compactMap(selection)
             if format == .resp {
-                write(commands: changes, step.cursor.placement.placement)
+                try write(commands: changes, step.cursor.placement.placement)
                 continue
             }
             for (index, change) in changes.enumerated() {
                 let mark =
                     entry.changes.count > 1
                     ? #","transaction":{"id":"\#(entry.id)","index":\#(index),"count":\#(changes.count)}"# : ""
-                write(line: change, at: step.wallTime, adding: mark)
+                let (words, slots) = (
+                    change.words.arguments, change.flushedSlots.map { #","slots":\#(Self.json($0))"# }
+                )
+                let keys = change.command.allKeyPositions(in: words).map { words[$0].array }
+                write(
+                    line: words.arrays,
+                    keys: keys,
+                    in: change.database,
+                    at: step.wallTime,
+                    adding: (slots ?? "") + mark
+                )
             }
         }
         return output.count > start
     }
 
-    package mutating func addCursor(of step: FeedStep) {
-        if format == .json { write(#"{"type":"cursor","time":\#(step.wallTime),"cursor":"\#(step.cursor)"}\#n"#) }
+    package mutating func add(_ cursor: FeedCursor, at time: Int64) {
+        if format == .json { write(#"{"type":"cursor","time":\#(time),"cursor":"\#(cursor)"}\#n"#) }
     }
+
+    // MARK: A snapshot
+
+    mutating func beginSnapshot(at time: Int64) {
+        guard format == .json else { return postponement = Postponement(around: time, isInUse: false) }
+        write(#"{"type":"snapshot","time":\#(time)}\#n"#)
+    }
+
+    mutating func add(_ key: RDBKey, at time: Int64) throws {
+        let name = key.withName { $0.array }
+        guard patterns.isEmpty || name.withBytes(matches) else { return }
+        let commands = try DumpPayload.encode(key).withBytes { payload in
+            try key.withName {
+                try values.commands(storing: payload, as: $0, expiry: key.expiry, format == .json ? .readable : .exact)
+            }
+        }
+        for words in commands + (key.isBlessed ? [Blessing.command(for: name)] : []) {
+            write(ofSnapshot: words, keys: [name], in: key.database, at: time)
+        }
+    }
+
+    mutating func add(definition words: [[UInt8]], at time: Int64) {
+        if patterns.isEmpty { write(ofSnapshot: words, keys: [], in: 0, at: time) }
+    }
+
+    package mutating func endPostponement(isFinal: Bool) {
+        guard let ended = postponement.take(), ended.isInUse, format == .resp else { return }
+        write(command: ended.endingCommand(isFinal: isFinal))
+    }
+
+    private mutating func write(ofSnapshot words: [[UInt8]], keys: [[UInt8]], in database: Int, at time: Int64) {
+        guard format == .json else { return write(change: words, in: database) }
+        write(line: words, keys: keys, in: database, at: time, adding: #","snapshot":true"#)
+    }
+
+    // MARK: Choosing
+
+    private func matches(_ key: Bytes) -> Bool { patterns.contains { $0.withBytes { globMatches($0, key) } } }
 
     /// A command such as MSET or DEL loses its other keys. Any other stays whole.
     private func selection(of change: FeedChange) -> FeedChange? {
         let (command, words) = (change.command, change.words.arguments)
         let positions = command.allKeyPositions(in: words)
-        let chosen = positions.indices.filter { index in
-            patterns.contains { $0.withBytes { globMatches($0, words[positions[index]]) } }
-        }
+        let chosen = positions.indices.filter { matches(words[positions[$0]]) }
         guard !chosen.isEmpty else {
             return change.isFlush || command.traits.contains(.namesOnlyDatabases) ? change : nil
         }
@@ -106,13 +156,17 @@ package struct FeedPrinter {
 
     // MARK: JSON
 
-    private mutating func write(line change: FeedChange, at time: Int64, adding fields: String) {
-        let words = change.words.arguments
-        write(#"{"type":"change","time":\#(time),"database":\#(change.database),"keys":"#)
-        write(list: change.command.allKeyPositions(in: words).map { words[$0].array })
+    private mutating func write(
+        line words: [[UInt8]],
+        keys: [[UInt8]],
+        in database: Int,
+        at time: Int64,
+        adding fields: String
+    ) {
+        write(#"{"type":"change","time":\#(time),"database":\#(database),"keys":"#)
+        write(list: keys)
         write(#","command":"#)
-        write(list: [Array(words[0].text.uppercased().utf8)] + words.from(1).arrays)
-        if let slots = change.flushedSlots { write(#","slots":\#(Self.json(slots))"#) }
+        write(list: [Array(words[0].text.uppercased().utf8)] + words.dropFirst())
         write(fields + "}\n")
     }
 
@@ -145,27 +199,43 @@ package struct FeedPrinter {
 
     // MARK: RESP
 
-    private mutating func write(commands changes: [FeedChange], _ placement: Placement) {
-        if changes.count > 1 { write(command: ["MULTI"]) }
-        for change in changes {
-            if exchange(&database, with: change.database) != change.database {
-                write(command: ["SELECT", "\(change.database)"])
-            }
-            guard let slots = change.flushedSlots else {
-                write(command: [], change.words.arguments.arrays)
-                continue
-            }
+    private mutating func write(commands changes: [FeedChange], _ placement: Placement) throws {
+        let commands = try changes.flatMap { change in
+            try portableCommands(for: change, placement).map { (words: $0, database: change.database) }
+        }
+        if commands.count > 1 { write(command: ["MULTI"]) }
+        for (words, database) in commands { write(change: words, in: database) }
+        if commands.count > 1 { write(command: ["EXEC"]) }
+    }
+
+    private func portableCommands(for change: FeedChange, _ placement: Placement) throws -> [[[UInt8]]] {
+        let words = change.words.arguments
+        if let slots = change.flushedSlots {
             var bitmap: [UInt8] = []
             slots.appendBitmap(to: &bitmap)
-            let fixed = placement.databases.numbers.flatMap { [$0, placement.slot(ofDatabase: $0) ?? 0] }.map {
-                Array("\($0)".utf8)
-            }
-            write(
-                command: ["EVAL", Self.flushScript, "0", "\(change.command.coversDatabase ? change.database : -1)"],
-                [bitmap] + fixed
-            )
+            let fixed = placement.databases.numbers.flatMap { [$0, placement.slot(ofDatabase: $0) ?? 0] }
+            let head = ["EVAL", Self.flushScript, "0", "\(change.command.coversDatabase ? change.database : -1)"]
+            return [head.map { Array($0.utf8) } + [bitmap] + fixed.map { Array("\($0)".utf8) }]
         }
-        if changes.count > 1 { write(command: ["EXEC"]) }
+        if words.count == 6, words[0].isWord("RESTORE"), words[5].isWord("ABSTTL"), let time = parseInteger(words[2]) {
+            return try values.commands(storing: words[3], as: words[1], expiry: time == 0 ? nil : time, .brief)
+        }
+        var plain = words.arrays
+        if words.count > 2, words[0].isWord("FUNCTION"), words[1].isWord("RESTORE") {
+            plain[2] = try values.libraries(in: words[2])
+        }
+        return [plain]
+    }
+
+    private mutating func write(change words: [[UInt8]], in number: Int) {
+        if exchange(&database, with: number) != number { write(command: ["SELECT", "\(number)"]) }
+        var words = words
+        if let place = Postponement.placeOfExpiry(in: words), var time = Int64(words[place].text), time > 0 {
+            // Redis refuses a later expiry of a field.
+            if words[0].first == UInt8(ascii: "H") { time = min(time, RDBVersion.latestFieldExpiry) }
+            words[place] = Array("\(postponement?.postponing(time) ?? time)".utf8)
+        }
+        write(command: [], words)
     }
 
     private mutating func write(command texts: [String], _ words: [[UInt8]] = []) {

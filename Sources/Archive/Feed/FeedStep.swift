@@ -5,6 +5,7 @@ package import ApusCluster
 package import ApusCommands
 package import ApusEngine
 package import ApusProtocol
+package import ApusTransactions
 
 /// A command as a replica gets it, under its original name.
 package struct FeedChange {
@@ -34,6 +35,8 @@ package struct FeedEntry {
     let end: LogPoint
     /// Set if the source is a standby itself, or changes its role.
     package let standbyRecord: StandbyRecord?
+    /// The transaction whose intent it completes.
+    package var release: TransactionID?
 
     package var id: String { "\(String(end.timeline, radix: 16))-\(end.offset)" }
 }

@@ -2,10 +2,8 @@
 
 internal import ApusAdmin
 internal import ApusArchive
-internal import ApusConfiguration
 internal import ApusExtraction
 internal import ApusFeed
-internal import ApusProtocol
 internal import ApusSystem
 internal import ArgumentParser
 internal import Glibc
@@ -21,9 +19,13 @@ struct Follow: ArchiveCommand {
     private static let patienceMilliseconds: Int64 = 15_000
 
     @OptionGroup var archive: ArchiveOptions
+    @OptionGroup(title: "For a snapshot") var scratch: ScratchOptions
     @Option(
         name: [.long, .customLong("cursor")],
-        help: .init("Print the changes after this time or cursor, or after the `earliest` time.", valueName: "time")
+        help: .init(
+            "Print the changes after this time or cursor, or after the `earliest` time. With `snapshot`, all keys come first.",
+            valueName: "time"
+        )
     )
     var from: String?
     @Option(help: .init("End at this time. (default: never)", valueName: "time")) var to: String?
@@ -47,7 +49,8 @@ struct Follow: ArchiveCommand {
     func run() throws {
         let terminal = Terminal(isJSON: true)
         do { try run(terminal) } catch let error where !(error is ValidationError) {
-            let advice = " To go on, load `apus archive extract` of a later time, and follow from that time."
+            let advice =
+                " To go on, discard what the feed has given, and begin again with `--from snapshot` and a new cursor file."
             terminal.note("\(error)" + (error is FeedBreak ? advice : ""))
             throw ExitCode.failure
         }
@@ -58,26 +61,28 @@ struct Follow: ArchiveCommand {
         guard !eachShard || to?.lowercased() == "latest" else {
             throw ValidationError("--each-shard needs --to latest.")
         }
-        let (feed, reader) = try open(terminal)
+        var output = FeedOutput(FeedPrinter(format, matching: match.map { Array($0.utf8) }), cursorFile: cursorFile)
+        let (feed, reader) = try open(until: end, &output, terminal)
         feed.passesSilentShards = eachShard
         // A time that the archive does not have yet is compared with the times of the steps.
         let limit =
             eachShard
             ? reader.lastTime
             : end?.logicalTime ?? end.flatMap { $0.wallTime == nil ? nil : try? reader.logicalTime(of: $0) }
-        var output = Output(FeedPrinter(format, matching: match.map { Array($0.utf8) }), cursorFile: cursorFile)
         try output.save(feed.cursor)
         var (advancedAt, remark, endCount) = (Clock.steadyMilliseconds(), "", 0)
         func explain(_ text: String) { if exchange(&remark, with: text) != text { terminal.note(text) } }
         while feed.cursor.time < limit ?? .max, endCount < 3 {
             let isLate =
                 Clock.steadyMilliseconds() - advancedAt > Self.patienceMilliseconds + 2 * feed.intervalMilliseconds
+            let fetchedAt: Int64
             do {
                 try feed.fetch()
+                fetchedAt = Clock.steadyMilliseconds()
                 while let step = try feed.next(through: limit ?? .max) {
                     guard limit != nil || step.wallTime <= end?.wallTime ?? .max else {
                         if step.entries.isEmpty { try output.add(step) }
-                        return try output.flush()
+                        return try output.endPostponement(isFinal: true)
                     }
                     try output.add(step)
                     (advancedAt, remark) = (Clock.steadyMilliseconds(), "")
@@ -98,32 +103,52 @@ struct Follow: ArchiveCommand {
                 endCount += 1
                 continue
             }
+            // A reader that has held the feed up is behind again.
+            if feed.cursor.time < limit ?? .max, Clock.steadyMilliseconds() - fetchedAt < 1000 {
+                try output.endPostponement(isFinal: false)
+            }
             if isLate, Clock.steadyMilliseconds() - advancedAt > Self.patienceMilliseconds {
                 explain("The feed waits for \(feed.awaited).")
             }
             usleep(UInt32(feed.pauseMilliseconds) * 1000)
         }
+        try output.endPostponement(isFinal: true)
         if case .latest = end, !eachShard, let shortfall = reader.shortfall { terminal.note("Warning: \(shortfall)") }
     }
 
-    private func open(_ terminal: Terminal) throws -> (Feed, ArchiveReader) {
-        let saved = try cursorFile.flatMap { try Blob.reading($0) }.map {
-            SavedText.lines(of: $0.array, hasQuotes: false).flatMap(SavedText.withoutOuterBlanks).text
-        }
-        .flatMap { $0.isEmpty ? nil : $0 }
-        guard let text = saved ?? from else { throw ValidationError("Name a time or a cursor with --from.") }
-        if saved != nil || FeedCursor.isMeant(by: text) {
-            guard let cursor = FeedCursor(text) else { throw ValidationError("The cursor is incomplete or damaged.") }
+    private func open(until end: ArchiveTime?, _ output: inout FeedOutput, _ terminal: Terminal) throws -> (
+        Feed, ArchiveReader
+    ) {
+        func feed(at cursor: FeedCursor) throws -> (Feed, ArchiveReader) {
             let reader = try archive.open(terminal, listsAll: false)
             return (try reader.feed(at: cursor), reader)
         }
-        let start = text.lowercased() == "earliest" ? nil : try read(time: text, terminal)
+        func snapshot(at time: Int64, of reader: ArchiveReader) throws -> (Feed, ArchiveReader) {
+            var reader = reader
+            try scratch.apply(to: &reader.space, beside: nil)
+            return (try output.addSnapshot(at: time, of: &reader), reader)
+        }
+        switch try output.resume(terminal) {
+        case .cursor(let cursor): return try feed(at: cursor)
+        case .snapshot(let time): return try snapshot(at: time, of: archive.open(terminal, listsAll: true))
+        case nil: break
+        }
+        guard let text = from else { throw ValidationError("Name a time, a cursor or `snapshot` with --from.") }
+        if FeedCursor.isMeant(by: text) {
+            guard let cursor = FeedCursor(text) else { throw ValidationError("The cursor is incomplete or damaged.") }
+            return try feed(at: cursor)
+        }
+        let start = ["earliest", "snapshot"].contains(text.lowercased()) ? nil : try read(time: text, terminal)
         var hasWaited = false
         while true {
             let reader = try archive.open(terminal, listsAll: start == nil)
             if let first = reader.windows.first, let last = reader.windows.last, start?.wallTime ?? 0 <= last.to,
                 start?.logicalTime ?? 0 <= last.logTo
             {
+                if text.lowercased() == "snapshot" {
+                    let endsEarlier = end?.wallTime ?? .max < last.to || end?.logicalTime ?? .max < last.logTo
+                    return try snapshot(at: reader.logicalTime(of: endsEarlier ? end ?? .latest : .latest), of: reader)
+                }
                 return (try reader.feed(after: start.map(reader.logicalTime) ?? first.logFrom), reader)
             }
             guard to?.lowercased() != "latest", start?.wallTime ?? 0 < Clock.unixMilliseconds() + 60_000 else {
@@ -131,39 +156,6 @@ struct Follow: ArchiveCommand {
             }
             if !exchange(&hasWaited, with: true) { terminal.note("The feed waits until the archive has that time.") }
             usleep(500_000)
-        }
-    }
-}
-
-/// Writes whole steps, and then saves their cursor.
-private struct Output {
-    private var printer: FeedPrinter
-    private let cursorFile: String?
-    /// The last step since the last flush, and whether its cursor was printed.
-    private var last: (step: FeedStep, isPrinted: Bool)?
-
-    init(_ printer: FeedPrinter, cursorFile: String?) { (self.printer, self.cursorFile) = (printer, cursorFile) }
-
-    mutating func add(_ step: FeedStep) throws {
-        let hasLines = try printer.add(step)
-        if hasLines { printer.addCursor(of: step) }
-        last = (step, hasLines)
-        if printer.byteCount > 1 << 20 { try flush() }
-    }
-
-    mutating func flush() throws {
-        guard let (step, isPrinted) = last.take() else { return }
-        if !isPrinted { printer.addCursor(of: step) }
-        do { try printer.takeOutput().withBytes { try Files.write($0, to: STDOUT_FILENO) } } catch {
-            throw AdminError("The feed cannot be written: \(error)")
-        }
-        try save(step.cursor)
-    }
-
-    func save(_ cursor: FeedCursor) throws {
-        guard let cursorFile else { return }
-        do { try Files.replace(cursorFile, with: Array("\(cursor)\n".utf8)) } catch {
-            throw AdminError("Cannot write \(cursorFile): \(error.reason).")
         }
     }
 }

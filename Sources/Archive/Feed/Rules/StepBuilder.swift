@@ -135,13 +135,14 @@ struct StepBuilder {
         if unit.others.isEmpty, !own.changes.contains(where: \.isFlush) {
             guard own.hasEffect else { return nil }
             unit.own.log.noteDelivery(of: own)
-            return FeedEntry(changes: own.changes, end: own.end, standbyRecord: own.standbyRecord)
+            return FeedEntry(changes: own.changes, end: own.end, standbyRecord: own.standbyRecord, release: own.release)
         }
         for part in unit.parts { part.log.noteDelivery(of: part.group) }
         return FeedEntry(
             changes: try changes(of: unit.parts, at: time),
             end: own.end,
-            standbyRecord: unit.parts.compactMap(\.group.standbyRecord).first
+            standbyRecord: unit.parts.compactMap(\.group.standbyRecord).first,
+            release: own.release
         )
     }
 
