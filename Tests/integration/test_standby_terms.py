@@ -163,6 +163,7 @@ def test_a_third_region_stops_the_leader_behind_its_source(start, tmp_path):
 def test_the_last_of_two_promotions_wins(start, tmp_path):
     east, west, north = three(start, tmp_path)
     east.node.kill()
+    time.sleep(1)  # The command for the lost writes begins a second before a promotion, and needs log of that time.
     tool.run("promote", west.node, "--yes")
     fails(north.node, "The source was superseded")
     west.node.call("SET", "lost", 1)
@@ -172,8 +173,9 @@ def test_the_last_of_two_promotions_wins(start, tmp_path):
 
     assert is_error(west.node.start().call("SET", "a", 1), "READONLY")
     assert is_error(east.node.start().call("SET", "a", 1), "READONLY")
+    north.node.call("SET", "dropped", 1)
     north.node.stop()
-    tool.run("promote", east.node, "--force", "--yes")
+    assert "dropped" in lost_writes(tool.run("promote", east.node, "--force", "--yes").stdout)
     assert is_error(north.node.start().call("SET", "a", 1), "READONLY") and east.node.call("SET", "a", 1) == "OK"
 
 

@@ -99,12 +99,17 @@ extension Applier {
         let state = try data.state()
         let (leaderships, errors) = terms.survey(from: state.progress.url, state.progress)
         var fields = ["unreachable": errors.keys.sorted().joined(separator: " ")]
-        fields["leader"] = leaderships[state.progress.url].flatMap { $0.ownClaim == nil ? $0.newest?.leader : nil }
-        guard state.role == .following, leaderships[state.progress.url] != nil,
-            let end = try? follower.open(state.progress.url).unevenEnd()
-        else { return fields }
-        (fields["uneven-end"], fields["common-time"]) = ("\(end)", "\(end.commonWallTime)")
-        fields["common-log-time"] = "\(end.commonTime)"
+        guard state.role == .following, let source = leaderships[state.progress.url] else { return fields }
+        if source.ownClaim == nil, let leader = source.newest?.leader, !node.currentConfiguration.isOwnArchive(leader) {
+            fields["leader"] = leader
+        }
+        do {
+            guard let end = try follower.open(state.progress.url).unevenEnd() else { return fields }
+            (fields["uneven-end"], fields["common-time"]) = ("\(end)", "\(end.commonWallTime)")
+            fields["common-log-time"] = "\(end.commonTime)"
+        } catch {
+            fields["end-error"] = "\(error)"
+        }
         return fields
     }
 
@@ -145,6 +150,8 @@ extension Applier {
         if let cursor = state.progress.cursor {
             term.cursor = "\(cursor.listing(from: common?.cursor?.time ?? cursor.time))"
             term.shownTime = (common ?? state.progress).shownTime
+        } else if state.role == .superseded, let successor = state.progress.term, successor.cause == .promotion {
+            term.shownTime = successor.time
         }
         try data.commit(skipsAhead: true) { next in
             next.beginLead(term, identity: .random(in: 1 ... .max))

@@ -135,7 +135,9 @@ final class TermKeeper {
         }
         failure = source.successor.map { Leadership.explainSupersededSource(leader: $0.leader) }
         let wanted = note(following: progress.url, after: progress)
-        guard let present = progress.term, !leadership.needsNote(of: wanted, after: present) else { return wanted }
+        guard let present = progress.term, !leadership.needsNote(of: wanted, after: present, source: source) else {
+            return wanted
+        }
         try publish(present)
         try adoptArchive(with: leadership, interval: progress.intervalMilliseconds)
         return nil

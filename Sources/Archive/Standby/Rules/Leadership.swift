@@ -115,11 +115,13 @@ struct Leadership: Equatable, Sendable {
     }
 
     /// Whether a standby with this leadership and this term must note anew who leads.
-    func needsNote(of wanted: Term, after present: Term?) -> Bool {
+    ///
+    /// The note stays above the claim of the source, so that a promotion wins even if it cannot read that archive.
+    func needsNote(of wanted: Term, after present: Term?, source: Leadership) -> Bool {
         guard let present, !present.isClaim, (present.group, present.leader) == (wanted.group, wanted.leader) else {
             return true
         }
-        return newest?.outranks(present) == true
+        return newest?.outranks(present) == true || source.ownClaim?.outranks(present) == true
     }
 
     // MARK: Between archives

@@ -57,7 +57,8 @@ struct StandbyState: Equatable {
     ///   - note: nil to keep the present one.
     mutating func beginCopy(from url: String, at time: Int64, identity: UInt64, now: Int64, note: Term?) {
         let former = exchange(&progress, with: StandbyProgress())
-        progress.term = note ?? former.term
+        // A promotion that needs a copy has failed, and its claim with it.
+        progress.term = note ?? (former.term?.isClaim == true ? nil : former.term)
         (progress.url, progress.copyTime, progress.copyCount) = (url, time, former.copyCount + 1)
         (progress.identity, progress.leadTime) = (identity, now)
         switch exchange(&role, with: .copying) {

@@ -19,8 +19,7 @@ extension Region {
         let info = try freshInfo()
         let (source, isStandby) = (info["standby_source"], info["standby_role"] != "none")
         if !isStandby, try order("DESCRIBE")["role"] == "absent" { throw AdminError("\(name) is no standby.") }
-        // A node of version 1.3 cannot look ahead.
-        let outlook = isStandby ? try? order("FORESEE") : nil
+        let outlook = isStandby ? try foresee() : nil
         guard outlook != nil || !options.takesEachShard || !isStandby else {
             throw AdminError("\(name): --each-shard needs Apus 1.4 or later.")
         }
@@ -45,6 +44,15 @@ extension Region {
         return change
     }
 
+    /// Returns nil for a node of version 1.3, which does not know the order.
+    private func foresee() throws -> State? {
+        do { return try order("FORESEE") } catch let error as AdminError
+            where error.description.hasSuffix("`promote` or `standby`.")
+        {
+            return nil
+        }
+    }
+
     /// Throws if the promotion would drop uploaded writes, and the operator has not chosen that.
     private func remarks(on outlook: State, _ options: PromotionOptions) throws -> [String] {
         var remarks: [String] = []
@@ -52,6 +60,9 @@ extension Region {
             remarks.append(
                 "Warning: these archives cannot be read, so their sides may take writes until they can be told: \(outlook["unreachable"])"
             )
+        }
+        if !outlook["end-error"].isEmpty {
+            remarks.append("Warning: it is not known whether some shards have later changes. \(outlook["end-error"])")
         }
         let isBeforeEnd =
             options.time.wallTime ?? .max <= outlook.number("common-time")
@@ -77,6 +88,11 @@ extension Region {
         let state = try order(words + (options.takesEachShard ? ["true"] : []))
         if state["cursor"].isEmpty {
             reporter.note("\(name) takes writes.")
+            if case let start = state.number("shown-time"), start > 1000, !state["source"].isEmpty {
+                reporter.note(
+                    "This shows the writes of the other side: apus archive follow \(state["source"]) --from \(WallTime(start - 1000)) --to latest --each-shard"
+                )
+            }
         } else {
             let hasTerm = !state["lost-after"].isEmpty
             let shown = state.number(hasTerm ? "shown-time" : "time")
