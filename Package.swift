@@ -175,7 +175,7 @@ let package = Package(
         floor(
             "Admin",
             on: belowEngine + [
-                "CZstd", "Archive", "Coordination", "Features", "Transactions", "System", "Link", "LogFormat",
+                "CZstd", "Archive", "Coordination", "Engine", "Features", "Transactions", "System", "Link", "LogFormat",
             ],
             settings: small
         ),

@@ -129,9 +129,9 @@ def test_an_interrupted_snapshot_comes_again_with_the_same_moment(source, archiv
     assert changes(feed)[-1]["command"] == ["DEL", *first["keys"]]
 
 
-@pytest.mark.parametrize("ends", [True, False])
-def test_keys_that_are_prolonged_during_the_copy_stay(start, source, archive, ends):
-    target, expiry = start("redis8"), int(time.time() * 1000) + 4000
+@pytest.mark.parametrize(("kind", "ends"), [("redis8", True), ("redis8", False), ("apus", False)])
+def test_keys_that_are_prolonged_during_the_copy_stay(start, source, archive, kind, ends):
+    target, expiry = start(kind), int(time.time() * 1000) + 4000
     with source.wire() as wire:
         wire.pipeline([("SET", number, "x" * 1000, "EX", 1000) for number in range(300)])
         wire.pipeline([("SET", key, 1, "PXAT", expiry) for key in ("kept", "gone", "old")])

@@ -26,6 +26,12 @@ extension Applier {
             // Reading all records would make the clients wait.
             return ["role": "\(node.core.standbyRecord.role)", "log-time": "\(node.storage.logicalClock.time())"]
         case .hurry: hurry()
+        case .hold:
+            try data.runChores()
+            // The reading of the records waits until the last batch has ended on all shards.
+            if Clock.steadyMilliseconds() >= holdEnd, !follower.isEndingCopy { data.forgetState() }
+            holdEnd = Clock.steadyMilliseconds() + Self.holdMilliseconds
+        case .release: holdEnd = 0
         case .yield(let url, let archiveID, let successor): try yield(to: successor, at: url, archiveID: archiveID)
         case .foresee: fields = try foresee()
         case .promote(let promotion):
@@ -55,6 +61,7 @@ extension Applier {
             "archive-url": node.currentConfiguration.archive.url, "log-time": "\(node.storage.logicalClock.time())",
             "cursor-time": progress.cursor.map { "\($0.time)" }, "interval": "\(progress.intervalMilliseconds)",
             "lost-after": progress.term?.cursor, "shown-time": progress.term.map { "\($0.shownTime)" },
+            "serial": "\(state.serial)",
             "is-whole": "\(state.isAligned && !progress.needsCopy && state.role != .copying)",
         ]
         return fields.compactMapValues(\.self)

@@ -17,6 +17,7 @@ internal import ApusSystem
 /// Thread: the standby's.
 final class Applier {
     private static let hurryMilliseconds: Int64 = 10_000
+    static let holdMilliseconds: Int64 = 5000
 
     let node: Node
     let data: LocalData
@@ -24,6 +25,8 @@ final class Applier {
     var follower: Follower
     /// In steady milliseconds.
     private var hurryEnd: Int64 = 0
+    /// No batch runs before this steady time, except for a switch or a promotion.
+    var holdEnd: Int64 = 0
 
     init(_ node: Node, _ own: TermStore) {
         (self.node, terms, data) = (node, TermKeeper(node, own), LocalData(node))
@@ -43,6 +46,7 @@ final class Applier {
     /// Takes one step, and returns the milliseconds until the next one is due.
     func advance() throws -> Int64 {
         let isHurried = Clock.steadyMilliseconds() < hurryEnd
+        if !isHurried, Clock.steadyMilliseconds() < holdEnd { return 100 }
         let outcome = try advance(isHurried || data.state().role == .yielded ? ApplyLimit() : delayedLimit)
         return outcome == .hasMore ? 0 : isHurried ? 50 : follower.pauseMilliseconds
     }

@@ -17,6 +17,9 @@ enum Order: Sendable {
     case describe
     /// Suspends `standby-delay` for some seconds, for a switch.
     case hurry
+    /// Stops the batches for some seconds, for a comparison.
+    case hold
+    case release
     case yield(url: String, archiveID: UInt64, successor: UInt64)
     case promote(Promotion)
     /// Finds out what a promotion would lose, and whom it cannot tell.
@@ -29,6 +32,8 @@ enum Order: Sendable {
         switch (words.first?.lowercased(), words.count) {
         case ("describe", 1): self = .describe
         case ("hurry", 1): self = .hurry
+        case ("hold", 1): self = .hold
+        case ("release", 1): self = .release
         case ("foresee", 1): self = .foresee
         case ("resume", 1): self = .resume
         case ("copy", 2) where ArchiveLocation(words[1]) != nil: self = .copy(url: words[1])

@@ -50,6 +50,33 @@ package final class PayloadInspector {
         }
     }
 
+    /// As `digest`, but with the expired parts and the groups of a stream. A primary does not log all times and counts of
+    /// deliveries, nor all idle consumers, so these do not count.
+    package func replicatedDigest(of payload: [UInt8]) -> String? {
+        keyspace.now = 0
+        return inspect(payload, key: [], expiry: nil, ifEmpty: "") { entry in
+            var digest = DataDigest(includesTimes: true)
+            func add(_ name: [UInt8], _ id: StreamID) {
+                (name + " \(id.milliseconds)-\(id.sequence)".utf8).withBytes { digest.append($0) }
+            }
+            if entry.type == .stream, case let stream = StreamValue(entry: entry, keyspace: keyspace) {
+                add([], stream.state.lastID)
+                stream.forEachGroup { group in
+                    add(group.name.array, group.lastID)
+                    for pending in group.releasedEntries { add([], pending.id) }
+                    group.forEachConsumer { consumer in
+                        group.forEachPending(of: consumer) { pending in
+                            add(consumer.name.array, pending.id)
+                            return true
+                        }
+                    }
+                }
+            }
+            digest.add(valueOf: entry, in: keyspace)
+            return digest.text
+        }
+    }
+
     /// Returns why a payload is invalid; nil if it is valid.
     package func fault(of payload: [UInt8]) -> String? {
         payload.withBytes { payload in

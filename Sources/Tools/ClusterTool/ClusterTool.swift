@@ -81,7 +81,10 @@ package enum ClusterTool {
                     ]
                 ),
                 CommandGroup(name: "Copying", subcommands: [Backup.self, Restore.self, Import.self]),
-                CommandGroup(name: "Second region", subcommands: [Switch.self, Promote.self, BecomeStandby.self]),
+                CommandGroup(
+                    name: "Second region",
+                    subcommands: [Compare.self, Switch.self, Promote.self, BecomeStandby.self]
+                ),
             ]
         )
     }

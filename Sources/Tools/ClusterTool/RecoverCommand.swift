@@ -24,16 +24,18 @@ struct Recover: ClusterCommand {
         @Flag(help: "With a key, also read the objects that are not encrypted.") var allowUnencrypted = false
 
         /// The files that the nodes name count if this machine has them, too.
-        func settings(for url: String, of cluster: RemoteCluster) throws -> ArchiveSettings {
-            func file(_ name: String) throws -> String {
-                try [cluster.setting(name)].first { Files.size($0) > 0 } ?? ""
+        func settings(for url: String, of cluster: RemoteCluster, isOfSource: Bool = false) throws -> ArchiveSettings {
+            func setting(_ name: String) throws -> String {
+                try [isOfSource ? cluster.setting("standby-\(name)") : ""].first { !$0.isEmpty }
+                    ?? cluster.setting("archive-\(name)")
             }
+            func file(_ name: String) throws -> String { try [setting(name)].first { Files.size($0) > 0 } ?? "" }
             var settings = ArchiveSettings()
             (settings.url, settings.acceptsUnencrypted) = (url, allowUnencrypted)
-            settings.endpoint = try archiveEndpoint ?? cluster.setting("archive-endpoint")
-            settings.region = try archiveRegion ?? cluster.setting("archive-region")
-            settings.credentialsFile = try archiveCredentialsFile ?? file("archive-credentials-file")
-            settings.encryptionKeyFile = try archiveEncryptionKeyFile ?? file("archive-encryption-key-file")
+            settings.endpoint = try archiveEndpoint ?? setting("endpoint")
+            settings.region = try archiveRegion ?? setting("region")
+            settings.credentialsFile = try archiveCredentialsFile ?? file("credentials-file")
+            settings.encryptionKeyFile = try archiveEncryptionKeyFile ?? file("encryption-key-file")
             settings.interval = try cluster.setting("archive-interval")
             return settings
         }

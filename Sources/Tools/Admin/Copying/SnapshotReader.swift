@@ -2,6 +2,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
+internal import ApusEngine
 internal import ApusFeatures
 internal import ApusLink
 internal import ApusPersistence
@@ -39,6 +40,7 @@ extension SnapshotConsumer {
 }
 
 final class SnapshotReader {
+    private(set) var standbyRecord: [UInt8]?
     private let origin: String
     private var slots: SlotSet
     /// That of the file, which names it before the first key.
@@ -81,6 +83,7 @@ final class SnapshotReader {
                 let place = name.map { "the key \(Key(database: 0, name: $0)) has" } ?? "there are"
                 try skip("\(place) data of the module type '\(type)', which Apus does not have", &consumer)
             case .slotImport(_, let ranges): slots = slots.subtracting(SlotSet(ranges.joined()))
+            case .fact(let name, let value) where name.text == StandbyRecord.name: standbyRecord = value
             case .fact(let name, let value) where name == Record.name.requestBytes:
                 if let rule = value.withBytes({ PlacementRule(record: $0) }) {
                     placement = rule.placement

@@ -22,7 +22,7 @@ package final class Region: Sendable {
     /// A part of the refusal of a copy that may succeed a moment later.
     package static let noLaterTime = "There is no later time to copy yet."
 
-    let cluster: RemoteCluster
+    package let cluster: RemoteCluster
     private let keeper = Mutex<NodeAddress?>(nil)
 
     package init(_ entrance: RemoteCluster) throws {
