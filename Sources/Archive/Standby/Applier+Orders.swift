@@ -22,6 +22,7 @@ extension Applier {
             let leadership = try? terms.own.leadership()
             fields["archive-id"] = leadership?.archiveID.map { "\($0)" }
             fields["has-claim"] = leadership?.ownClaim.map { "\($0.cause != .detachment)" }
+            fields["databases"] = "\(node.currentConfiguration.databaseCounts.usable)"
         case .hurry where !refusesWrites:
             // Reading all records would make the clients wait.
             return ["role": "\(node.core.standbyRecord.role)", "log-time": "\(node.storage.logicalClock.time())"]

@@ -38,6 +38,7 @@ struct Switch: ClusterCommand {
     @Argument(help: .init("A node of the source, and one of the standby.", valueName: "address")) var addresses:
         [Endpoint] = []
     @Option(help: .init("A node of the standby, in place of the last address.", valueName: "address")) var to: Endpoint?
+    @Flag(help: "Switch although the standby will then evict keys or refuse writes.") var force = false
     @OptionGroup var consent: Consent
     @OptionGroup(title: "Login to the standby (default: as to the source)") var login: StandbyLogin
     @OptionGroup(title: "Connection options") var options: CommonOptions
@@ -48,7 +49,8 @@ struct Switch: ClusterCommand {
             throw ValidationError("Name a node of the source, and one of the standby.")
         }
         let standby = try Region(login.options(for: last, like: options).entrance(at: last, and: named))
-        try consent.carryOut(Region(options.entrance(at: named.first)).switching(to: standby), terminal)
+        let source = try Region(options.entrance(at: named.first))
+        try consent.carryOut(source.switching(to: standby, isForced: force), terminal)
     }
 }
 

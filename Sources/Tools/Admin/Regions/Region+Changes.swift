@@ -5,7 +5,7 @@ internal import ApusProtocol
 internal import Glibc
 
 extension Region {
-    package func switching(to standby: Region) throws -> Change {
+    package func switching(to standby: Region, isForced: Bool) throws -> Change {
         let (own, other) = (try order("DESCRIBE"), try standby.order("DESCRIBE"))
         if own["role"] == "following", other.leads, own["source-id"] == other["archive-id"] {
             var change = Change(plan: []) { _ in }
@@ -13,12 +13,17 @@ extension Region {
             return change
         }
         let hasBegun = own.hasYielded && own["successor"] == other["identity"]
-        if !hasBegun { try requirePair(own, standby, other) }
+        var remarks: [String] = []
+        if !hasBegun {
+            try requirePair(own, standby, other)
+            let costs = RoleCosts(of: try standby.side(describedAs: other), after: try side(describedAs: own))
+            remarks = try costs.accepted(isForced: isForced)
+        }
         let steps = [
             "Wait until the standby \(standby.name) has caught up.", "End the writes on \(name).",
             "Let \(standby.name) apply the last changes, and take writes.", "Let \(name) follow it.",
         ]
-        return Change(plan: Array(steps.dropFirst(hasBegun ? 2 : 0))) { [self] reporter in
+        var change = Change(plan: Array(steps.dropFirst(hasBegun ? 2 : 0))) { [self] reporter in
             reporter.expect(.unfinished("No write is lost. Run the same command again to complete the switch."))
             if !hasBegun {
                 try standby.wait(reporter) { _ in
@@ -40,6 +45,8 @@ extension Region {
             reporter.note("\(standby.name) takes writes. Send the clients there.")
             try wait(reporter) { $0["standby_role"] == "following" }
         }
+        change.remarks = remarks
+        return change
     }
 
     private var lostSuccessor: AdminError {

@@ -41,6 +41,7 @@ extension Region {
                 : "Writes that the source has not uploaded are lost. While it runs, `apus cluster switch` loses none."
         ]
         if let outlook { change.remarks += try remarks(on: outlook, options) }
+        change.remarks += try RoleCosts(of: side(), after: nil).accepted(isForced: options.isForced)
         return change
     }
 

@@ -56,6 +56,19 @@ package final class Region: Sendable {
 
     func info() throws -> InfoFields { InfoFields(try askKeeper(["INFO", "standby", "archive"])) }
 
+    /// Asks the primaries for their memory and their settings.
+    func side(describedAs state: State? = nil) throws -> RoleCosts.Side {
+        let survey = try cluster.survey()
+        let request = Request(words: (["CONFIG", "GET"] + RoleCosts.directives).map(\.requestBytes))
+        let shards = try survey.owners.filter(\.isUp).map { node in
+            var fields = node.info
+            fields.values.merge(try cluster.connection(to: node).pipeline([request])[0].fields.mapValues(\.text)) { $1 }
+            return (name: "\(node.address)", slots: node.line.slots, fields: fields)
+        }
+        let databaseCount = state.flatMap { Int($0["databases"]) }
+        return RoleCosts.Side(name: name, shards: shards, placement: survey.placement, databaseCount: databaseCount)
+    }
+
     /// As `info`, but a source first looks whether its standby was promoted.
     func freshInfo() throws -> InfoFields {
         if try info()["standby_role"] == "none" { try order("DESCRIBE") }

@@ -21,7 +21,7 @@ from swarm.checks.copies import wait_for_archive
 from swarm.clients.client import Client, running
 from swarm.faults import disasters
 from swarm.faults.blows import holding
-from swarm.faults.repairs import repair, until_done
+from swarm.faults.repairs import accepting_costs, repair, until_done
 from swarm.faults.scene import Scene
 from swarm.findings import Check
 from swarm.site import Site
@@ -211,7 +211,8 @@ def _switch(scene: Scene, leader: Site, follower: Site) -> None:
     def run_tool() -> str:
         addresses = [f"{scene.chance.choice(site.running).host}:{PORT}" for site in (leader, follower)]
         scene.note(f"switch from {addresses[0]} to {addresses[1]}")
-        return leader.tool.run("cluster", "switch", *addresses, "--yes", *leader.deployment.tool_options())
+        options = leader.deployment.tool_options()
+        return accepting_costs(partial(leader.tool.run, "cluster", "switch", *addresses, "--yes", *options))
 
     for site in leader, follower:
         site.wait_for_health()

@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable
+from functools import partial
 
 from servers import Server
 from settings import NODE_TIMEOUT_SECONDS, PATIENCE_SECONDS
@@ -12,7 +13,18 @@ from swarm.tool import Failed
 
 def repair(scene: Scene, site: Site, node: Server, *words: object) -> str:
     """Runs `apus cluster` for the cluster of this node."""
-    return until_done(scene, lambda: site.deployment.run_cluster_tool(node.host, *words, "--yes"))
+    run = partial(site.deployment.run_cluster_tool, node.host, *words, "--yes")
+    return until_done(scene, partial(accepting_costs, run))
+
+
+def accepting_costs(run: Callable[..., str]) -> str:
+    """Repeats a switch or promotion with --force if it names a loss. Clients keep some databases at their limits."""
+    try:
+        return run()
+    except Failed as failure:
+        if "pass --force to accept it" not in failure.output:
+            raise
+        return failure.output + run("--force")
 
 
 def until_done(scene: Scene, run: Callable[[], str]) -> str:
