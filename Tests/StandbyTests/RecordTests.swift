@@ -83,6 +83,21 @@ import Testing
         #expect(try duty(record(.leading, 8), record(.superseded, 2)) == .rest)
     }
 
+    @Test func `remembers the users and roles that the source lacks`() throws {
+        var progress = StandbyProgress()
+        progress.ownUsers = OwnUsers()
+        progress.ownUsers?.noteUnshared(
+            own: Array("role both +get\nrole local +get\nuser both on #own\nuser local on\n".utf8),
+            source: Array("role both +set\nuser both on\n".utf8)
+        )
+        var record = StandbyRecord(.following)
+        record.progress = progress.encoded
+
+        #expect(
+            try StandbyProgress(of: record).ownUsers?.unshared.map(\.text).sorted() == ["role local", "user local"]
+        )
+    }
+
     @Test func `keeps the first logins, but no password that the source has removed`() {
         let own = Array("user admin on #own #both\nuser local on\nuser default off\n".utf8)
         let users = OwnUsers(own: own, source: Array("user admin on #both\n".utf8))

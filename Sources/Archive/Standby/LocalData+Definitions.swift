@@ -74,7 +74,7 @@ extension LocalData {
 
     private func adopt(users source: [UInt8]) throws {
         let (own, configuration) = (node.definitions.users, node.currentConfiguration)
-        let kept = try state().progress.ownUsers ?? OwnUsers(own: own, source: source)
+        var kept = try state().progress.ownUsers ?? OwnUsers(own: own, source: source)
         if try state().progress.ownUsers == nil { try commit { $0.progress.ownUsers = kept } }
         // The replicas of the standby log in with a password of its own configuration.
         let commands = kept.commands(
@@ -83,6 +83,8 @@ extension LocalData {
             except: [User.defaultName, configuration.value(of: "masteruser") ?? []]
         )
         for command in commands { try call(command) }
+        kept.noteUnshared(own: node.definitions.users, source: source)
+        if try state().progress.ownUsers != kept { try commit { $0.progress.ownUsers = kept } }
         if !commands.isEmpty, !configuration.sharesSettings, configuration.value(of: "aclfile")?.isEmpty == false {
             try call("ACL", "SAVE")
         }

@@ -55,7 +55,8 @@ final class LocalData {
             databaseCount: node.currentConfiguration.databaseCounts.usable,
             location: ArchiveLocation(node.currentConfiguration.archive.url),
             spreadsKeys: map != nil && !isCluster,
-            placement: map?.placement ?? .spread
+            placement: map?.placement ?? .spread,
+            repeatsIndexCommands: map == nil && !isCluster
         )
     }
 

@@ -32,6 +32,8 @@ package final class Standby: StandbyService {
         var failure: String?
         var hold = Hold.none
         var isDetached = false
+        /// A node without a record learns only at its next look how its side has begun to lead. In steady milliseconds.
+        var unsureUntil: Int64 = 0
         /// Whether the node was a primary with slots at the last tick.
         var serves = false
         var requests: [Request] = []
@@ -62,7 +64,18 @@ package final class Standby: StandbyService {
 
     // MARK: For the workers
 
-    package var leads: Bool { state.withLock { $0.hold == .none && !$0.isDetached } }
+    package var leads: Bool {
+        // The record knows of a detachment before the archive does.
+        guard (try? StandbyProgress(of: node.core.standbyRecord))?.term?.cause != .detachment else { return false }
+        return state.withLock { $0.hold == .none && !$0.isDetached && Clock.steadyMilliseconds() >= $0.unsureUntil }
+    }
+
+    package var ownAccessNames: Set<[UInt8]>? {
+        guard node.needsPromotion else { return state.withLock { $0.hold == .deposed } ? [] : nil }
+        let record = node.core.standbyRecord
+        // The first copy keeps all users that the side has until then.
+        return (try? StandbyProgress(of: record))?.ownUsers?.unshared ?? (record.role == .copying ? nil : [])
+    }
 
     package var status: StandbyStatus? {
         guard node.core.conditions.current.standby.isOn else { return nil }
@@ -112,6 +125,9 @@ package final class Standby: StandbyService {
         }
         if isUrgent { node.archiver.sealSoon() }
         let conditions = node.core.conditions.current
+        if record.role == .absent, !conditions.serves, node.needsPromotion {
+            state.withLock { $0.unsureUntil = now + LookSchedule.intervalMilliseconds + 2000 }
+        }
         // A new primary looks into its archive at once.
         if state.withLock({ exchange(&$0.serves, with: conditions.serves) }) != conditions.serves { alarm.ring() }
         guard !conditions.isLoading else { return }
@@ -126,6 +142,8 @@ package final class Standby: StandbyService {
     private func hold(_ change: (Hold) -> Hold) {
         state.withLock { state in
             let former = exchange(&state.hold, with: change(state.hold))
+            // A node without slots gets no record that would do this.
+            if state.hold == .deposed, former != .deposed { node.core.sendClientsToLeader() }
             guard (former == .none) != (state.hold == .none) else { return }
             node.core.conditions.change { $0.decisionCount += former == .none ? 1 : -1 }
         }
@@ -166,7 +184,8 @@ package final class Standby: StandbyService {
                 serves: conditions.serves,
                 role: conditions.standby.role,
                 isHolding: state.withLock { $0.hold != .none },
-                owesTerm: applier.map(owesTerm) == true
+                owesTerm: applier.map(owesTerm) == true,
+                isReplica: conditions.isReplica
             )
             watch.checkSlots()
             if !conditions.isLoading, describes || schedule.isDue(facts, at: start) {
@@ -200,12 +219,13 @@ package final class Standby: StandbyService {
 
     /// A store that fails stops no leader, and releases no side that is known to be deposed.
     private func look(with watch: RoleWatch, serves: Bool) {
-        switch try? watch.look(serves: serves) {
+        let verdict = try? watch.look(serves: serves)
+        state.withLock { $0.isDetached = watch.isDetached }
+        switch verdict {
         case .mayGoOn: hold(.none)
         case .mustHoldWrites: hold(.deposed)
         case nil: hold { $0 == .deposed ? $0 : .none }
         }
-        state.withLock { $0.isDetached = watch.isDetached }
     }
 
     /// Whether the own archive lacks the term of the record.

@@ -77,6 +77,7 @@ enum ConfigCommands {
         let pairs = (1..<call.arguments.count / 2).map {
             (name: call.arguments[2 * $0].array, value: call.arguments[2 * $0 + 1].array)
         }
+        try call.requireFitForStandby(.settings(pairs))
         if call.node.storage.isLoading || call.node.storage.isStaging {
             let directives = pairs.compactMap { Directive.named($0.name.text.lowercased()) }
             guard !directives.contains(where: { $0.traits.contains(.fixedWhileLoading) }) else {

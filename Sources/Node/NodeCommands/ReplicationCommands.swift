@@ -50,7 +50,10 @@ enum ReplicationCommands {
         guard node.replication.failover == nil else { throw .text("ERR REPLICAOF not allowed while failing over.") }
         var client: String { call.client?.description(for: node.log) ?? "append-only file" }
         if arguments[1].isWord("NO"), arguments[2].isWord("ONE") {
-            guard node.replication.primary != nil else { return call.reply.ok() }
+            guard node.replication.primary != nil else {
+                if call.executor.standbyMode.isOn, !call.executor.isReplaying { throw call.refusalToLead }
+                return call.reply.ok()
+            }
             node.log.notice("MASTER MODE enabled (user request from '\(client)')")
             node.replication.announce(nil)
             return answer(call) { node.replication.follow(nil, then: $0) }

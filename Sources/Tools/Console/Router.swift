@@ -26,6 +26,7 @@ final class Router: HTTPService {
             // The probes reveal one bit each, to anyone.
             if request.path == "/healthz" { return .now(probe(node.workersRespond, failure: "stuck")) }
             if request.path == "/readyz" { return .now(probe(node.isReady, failure: "not ready")) }
+            if request.path == "/writable" { return .now(probe(node.isWritable, failure: "not writable")) }
 
             let gate = Gate(node, request)
             try gate.checkPeer()

@@ -17,6 +17,8 @@ struct BatchTarget {
     /// Whether it spreads the keys of a single server over the shards of a cluster.
     let spreadsKeys: Bool
     let placement: Placement
+    /// Whether both sides are single servers, so that a command on an index keeps its place among the changes.
+    let repeatsIndexCommands: Bool
 
     /// A node applies a compaction rule only within one slot.
     func requireOneSlot(_ series: [[UInt8]], in database: Int) throws {
@@ -130,14 +132,18 @@ struct Batch {
         }
         if change.isFlush, !command.coversDatabase || change.database == 0 {
             hasFlush = true
-            if target.spreadsKeys || !next.progress.chores.isEmpty { next.progress.chores.append(Self.indexRemoval) }
+            let awaitsIndexes = !next.progress.chores.isEmpty && !target.repeatsIndexCommands
+            if target.spreadsKeys || awaitsIndexes { next.progress.chores.append(Self.indexRemoval) }
         }
-        guard !command.keys.isEmpty || change.isFlush || command.traits.contains(.namesOnlyDatabases) else {
+        let swaps = command.traits.contains(.namesOnlyDatabases)
+        let changesIndex = target.repeatsIndexCommands && command.traits.contains(.changesDefinitions)
+        guard !command.keys.isEmpty || change.isFlush || swaps || changesIndex else {
             return next.progress.chores.append(words.arrays)
         }
-        if target.spreadsKeys, command.traits.contains(.namesOnlyDatabases) {
+        if target.spreadsKeys, swaps {
             throw FeedBreak(kind: .unloggedChange, time: cursor.time, description: "A cluster cannot repeat SWAPDB.")
         }
+        if swaps { for word in words.arrays.dropFirst() { try select(Int(word.text) ?? 0) } }
         if target.spreadsKeys, command.name == "ts.createrule" {
             try target.requireOneSlot(change.keys.map(\.bytes), in: change.database)
         }

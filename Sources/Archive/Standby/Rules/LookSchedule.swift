@@ -10,12 +10,13 @@ struct LookSchedule {
         /// Whether writes wait for a look.
         var isHolding: Bool
         var owesTerm: Bool
+        var isReplica = false
     }
 
     /// A deposed side takes writes for at most so long after its archive has the later term.
     static let intervalMilliseconds: Int64 = 5000
     private static let urgentMilliseconds: Int64 = 500
-    /// A node without slots takes no writes. It must only know by the time at which it gets some.
+    /// A replica gets the record of its primary. A primary without slots gets none, but answers `/writable`, too.
     private static let spareMilliseconds: Int64 = 30_000
 
     private var last: (facts: Facts, steadyTime: Int64)?
@@ -26,7 +27,8 @@ struct LookSchedule {
             switch (facts.serves, facts.isHolding || facts.owesTerm) {
             case (true, true): Self.urgentMilliseconds
             case (true, false), (false, true): Self.intervalMilliseconds
-            case (false, false): facts.role == .absent ? Self.spareMilliseconds : Self.intervalMilliseconds
+            case (false, false):
+                facts.role == .absent && facts.isReplica ? Self.spareMilliseconds : Self.intervalMilliseconds
             }
         return now - last.steadyTime >= pause
     }

@@ -12,6 +12,9 @@ struct OwnUsers: Equatable, Sendable {
     /// The users that the source has lacked at first, and the hashes of the passwords that it has lacked.
     private var passwords: Table = [:]
 
+    /// The users and roles that the source lacks at present, as `StandbyService.ownAccessNames`.
+    private(set) var unshared: Set<[UInt8]> = []
+
     /// For a former source, whose successor has all its users.
     init() {}
 
@@ -22,6 +25,14 @@ struct OwnUsers: Equatable, Sendable {
             let hashes = rules.filter { $0.first == UInt8(ascii: "#") && source[name]?.contains($0) != true }
             if source[name] == nil || !hashes.isEmpty { passwords[name] = hashes }
         }
+    }
+
+    /// Called when the standby has run the `commands`. The parameters are two ACL files.
+    mutating func noteUnshared(own: [UInt8], source: [UInt8]) {
+        func titles(in file: [UInt8]) -> Set<[UInt8]> {
+            Set(file.split(separator: 10).map { Array($0.split(separator: 32).prefix(2).joined(separator: [32])) })
+        }
+        unshared = titles(in: own).subtracting(titles(in: source))
     }
 
     /// - Parameter fixed: the users that never change. Neither do their roles.
@@ -76,10 +87,14 @@ struct OwnUsers: Equatable, Sendable {
 
     init(from reader: inout WireReader) throws {
         passwords = Table(try reader.list { (try $0.string().array, try $0.list { try $0.string().array }) }) { $1 }
+        unshared = Set(passwords.removeValue(forKey: []) ?? [])
     }
 
     func write(to writer: inout WireWriter) {
-        writer.list(passwords.sorted { $0.key.lexicographicallyPrecedes($1.key) }) { writer, user in
+        // No user has an empty name, so version 1.3 keeps this entry, and ignores it.
+        var table = passwords
+        if !unshared.isEmpty { table[[]] = unshared.sorted { $0.lexicographicallyPrecedes($1) } }
+        writer.list(table.sorted { $0.key.lexicographicallyPrecedes($1.key) }) { writer, user in
             writer.string(user.key)
             writer.list(user.value) { $0.string($1) }
         }

@@ -85,7 +85,9 @@ final class Catalog: Sendable {
             return Item(schema: schema, index: former.index)
         }
         for (identity, encode) in former?.index.savedGraphs ?? [] { graphs.add(identity, encode) }
-        let scans = !definition.skipsInitialScan || former != nil || call.executor.core.isLoadingKeys
+        // Outside a batch, a standby gets an index later than its source, and has keys that the source has indexed since.
+        let isLate = call.executor.standbyMode.isOn && (call.isClusterEnabled || !call.executor.isReplaying)
+        let scans = !definition.skipsInitialScan || former != nil || call.executor.core.isLoadingKeys || isLate
         return Item(
             schema: schema,
             index: Index(schema, hasSlots: call.isClusterEnabled, scans: scans, call.executor.core.memory)

@@ -72,8 +72,8 @@ public protocol ExecutorHost: AnyObject {
     func willFlushAll()
     /// FLUSHALL has removed all keys. All partitions are still locked.
     func didFlushAll()
-    /// Ends the waits of clients whose commands would write.
-    func endBlockedWrites()
+    /// Another side leads. Ends the waits and subscriptions that this side cannot serve.
+    func sendClientsToLeader()
     /// Memory is short. Ends a slot import that uses some, and updates `MemoryBudget.mayHaveImports`. Returns whether
     /// eviction must wait for the end of an import. No partition is locked.
     func giveUpImports() -> Bool
@@ -95,7 +95,7 @@ public protocol ExecutorHost: AnyObject {
 }
 
 extension ExecutorHost {
-    public func endBlockedWrites() {}
+    public func sendClientsToLeader() {}
     public var steadyMilliseconds: Int64 { unixMicroseconds / 1000 }
     public var isBusCongested: Bool { false }
     public func isBusCongested(for channel: [UInt8]) -> Bool { isBusCongested }

@@ -114,8 +114,9 @@ public final class Broker {
         deliver(message, to: channel, sharded: sharded, isCopy: makesCopies)
     }
 
-    /// Whether the running commands repeat those of the primary or of a file, where their messages have begun.
-    private var makesCopies: Bool { executor.isReplaying && !executor.frame.isInChange }
+    /// Whether the running commands repeat those of the primary or of a file, where their messages have begun. The
+    /// events of a standby's batch begin here, because no other node of its cluster publishes them.
+    private var makesCopies: Bool { !executor.origin.isClient && !executor.frame.isInChange }
 
     private func deliver(_ message: Bytes, to channel: Bytes, sharded: Bool, isCopy: Bool) -> Int {
         let count = core.channels.publish(message, to: channel, sharded: sharded, isCopy: isCopy) {

@@ -73,8 +73,9 @@ public struct KeyEventPublisher {
     }
 
     private func publishesEvents(of key: Bytes, database: Int) -> Bool {
-        // The keys of a slot that is being moved here do not exist for clients yet.
+        // The keys of a slot that is being moved here do not exist for clients yet, nor do those of a standby's copy.
         !executor.core.channels.isEmpty && executor.origin.importMap == nil && !executor.frame.isQuiet
+            && executor.adopted.standby.role != .copying
             && executor.frame.overlay?.hidesEvents(of: key, in: database) != true
     }
 

@@ -87,6 +87,13 @@ package struct StandbyMode: Equatable, Sendable {
         }
     }
 
+    /// Whether the clients that wait here must look for the leader. In a switch, they are sent away twice, because those
+    /// that reconnect during the pause find no other leader yet.
+    func sendsClientsAway(after former: StandbyMode) -> Bool {
+        isOn && !former.isOn || role != former.role && role == .superseded
+            || role == .following && former.role == .yielded
+    }
+
     package var refusal: CommandRefusal? {
         guard isOn else { return nil }
         return CommandRefusal(

@@ -68,13 +68,10 @@ package struct StandbyShard {
         guard mode != former else { return }
         core.conditions.change { [mode] in $0.standby = mode }
         executor.confirmConditions()
+        if mode.sendsClientsAway(after: former) { core.sendClientsToLeader() }
         guard mode.isOn != former.isOn else { return }
         if !executor.origin.seesExpiredKeys { executor.restoreExpiryMode() }
         core.post(.perform { $0.applyExpiryModeEverywhere() }, to: 0)
-        // A batch must not serve a client that has waited to take an element.
-        if mode.isOn {
-            for worker in 0..<core.workerCount { core.post(.perform { $0.host.endBlockedWrites() }, to: worker) }
-        }
     }
 
     // MARK: Batches
@@ -114,6 +111,11 @@ extension Executor {
 
 extension Core {
     package var standbyRecord: StandbyRecord { standbyCell.withLock { $0 } }
+
+    /// Thread: any.
+    package func sendClientsToLeader() {
+        for worker in 0..<workerCount { post(.perform { $0.host.sendClientsToLeader() }, to: worker) }
+    }
 }
 
 extension ShardAccess {

@@ -241,11 +241,13 @@ extension Executor {
         return true
     }
 
-    /// Ends a session's blocked write command with an error, because this node has become a replica. A client that
-    /// follows redirections is sent to the primary, as for a new command.
+    /// Ends a session's blocked write command with an error, because this node has become a replica or a standby. A
+    /// client that follows redirections is sent to the primary, as for a new command.
     public func endWrite(of session: Session) {
-        guard case .keys(let wait) = session.suspension, !wait.onlySignals else { return }
+        guard case .keys(let wait) = session.suspension else { return }
         confirmConditions()
+        // A client of the gateway goes on waiting on the next primary, unless its whole cluster refuses writes.
+        guard !wait.onlySignals || adopted.standby.isOn else { return }
         if let redirection = adopted.redirectionToPrimary(of: wait.command, session) {
             _ = unblock(session) { $0.error(redirection) }
         } else if wait.command.flags.contains(.write) {

@@ -22,6 +22,7 @@ extension UserCommands {
         secrets: .from(2)
     ) { call throws(CommandError) in
         let (name, rules) = (call.arguments[2].array, Array(call.arguments.arrays.dropFirst(3)))
+        try CopiedUsers(call)?.requireOwn(.role, [name])
         let context = RuleContext(call.node.core.table, call.configuration)
         do throws(Refusal) {
             let holders = try call.node.users.withLock { users throws(Refusal) in
@@ -47,6 +48,7 @@ extension UserCommands {
         syntax: "<rolename>..."
     ) { call throws(CommandError) in
         let names = call.arguments.from(2).arrays
+        try CopiedUsers(call)?.requireOwn(.role, names)
         do throws(Refusal) {
             let count = try call.node.users.withLock { users throws(Refusal) in try users.remove(roles: names) }
             call.reply.integer(count)

@@ -45,6 +45,7 @@ enum UserCommands {
         secrets: .from(2)
     ) { call throws(CommandError) in
         let (name, rules) = (call.arguments[2].array, Array(call.arguments.arrays.dropFirst(3)))
+        try CopiedUsers(call)?.requireOwn(.user, [name])
         let context = RuleContext(call.node.core.table, call.configuration)
         do throws(Refusal) {
             try call.node.users.withLock { users throws(Refusal) in try users.change(name, by: rules, context) }
@@ -69,6 +70,7 @@ enum UserCommands {
     ) { call throws(CommandError) in
         let names = call.arguments.from(2).arrays
         guard !names.contains(User.defaultName) else { throw .text("ERR The 'default' user cannot be removed") }
+        try CopiedUsers(call)?.requireOwn(.user, names)
         let count = call.node.users.withLock { users in names.count { users.remove($0) } }
         updateClients(of: names, call) { $0.integer(count) }
     }
@@ -85,7 +87,8 @@ enum UserCommands {
     ) { call throws(CommandError) in
         try requireFile(call)
         do throws(Refusal) {
-            try call.node.loadUsers(call.configuration)
+            let copied = CopiedUsers(call)
+            try call.node.loadUsers(call.configuration) { copied?.objection(toReplacing: $0, by: $1) }
             updateClients(of: nil, call) { $0.ok() }
         } catch {
             call.reply.error("ERR " + error.reason)

@@ -53,6 +53,9 @@ enum EverywhereCommand {
 
     /// Applies a change to all members. The reply comes later.
     static func share(_ change: SharedChange, for call: Call, _ write: @escaping Writer) {
+        do throws(CommandError) { try call.requireFitForStandby(change) } catch {
+            return call.reply.error(error, of: call.command, with: call.arguments)
+        }
         let ticket = call.leaveGap(pausesTransaction: true)
         let caller = Caller(
             id: call.session.id,

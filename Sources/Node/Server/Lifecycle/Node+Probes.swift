@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
+internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization
@@ -26,5 +27,18 @@ extension Node {
             return false
         }
         return cluster.map { $0.isReady.load(ordering: .relaxed) && conditions.slotMap?.health == .ok } ?? true
+    }
+
+    /// Whether this node belongs to the side that leads, and takes clients that write. A failover within a cluster does
+    /// not change the answer, because the clients of its gateway stay connected. Thread: any.
+    package var isWritable: Bool {
+        let conditions = core.conditions.current
+        guard workersRespond, !conditions.isLoading, !isLeaving else { return false }
+        guard !conditions.standby.isOn, standby.withLock({ $0 })?.leads != false else { return false }
+        // Outside a cluster, a replica forwards no write. A node that knows no owner has not joined its side yet.
+        guard core.isClusterEnabled else { return !conditions.isReplica }
+        return conditions.slotMap.map { map in !map.isForgotten && (0..<slotCount).contains { map.owner(of: $0) != nil }
+        }
+            == true
     }
 }

@@ -115,7 +115,7 @@ extension Worker {
             && client.transaction == nil && client.input.isEmpty && !client.isReadable
     }
 
-    private func closeAfterReplies(_ client: Client) {
+    func closeAfterReplies(_ client: Client) {
         if case .postponed = client.suspension { return }
         client.obstacles.insert(.closing)
         sendWaitingReplies(to: client)

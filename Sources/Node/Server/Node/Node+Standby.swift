@@ -1,5 +1,6 @@
 // Serves the applier of a standby, which is a floor above this one.
 
+internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 package import ApusSystem
@@ -15,6 +16,9 @@ package protocol StandbyService: Sendable {
     func tick()
     /// Begins an order of `apus cluster`, unless it has begun already. Returns nil while it is under way.
     func outcome(ofOrder words: [String]) throws -> [String: String]?
+    /// The users and roles that the leader lacks, each as the first two words of its line in an ACL file. Nil if no
+    /// user of this side follows the leader.
+    var ownAccessNames: Set<[UInt8]>? { get }
 }
 
 package struct StandbyStatus: Sendable {
@@ -38,6 +42,15 @@ extension Node {
         return status
     }
 
+    /// Whether only a promotion lets this side take writes. A side that waits for its first copy needs none.
+    package var needsPromotion: Bool {
+        let conditions = core.conditions.current
+        guard conditions.standby.isOn else { return false }
+        guard [.absent, .joining, .leading].contains(conditions.standby.role) else { return true }
+        // A primary without slots has no record.
+        return conditions.slotMap.map { $0.isPrimary && !$0.hasSlots && $0.health == .ok } == true
+    }
+
     /// Returns a connection that may run batches. In a cluster, it is a client of the gateway. Thread: any.
     package func connectApplier() throws(SystemError) -> Transport {
         let (near, far) = try Transport.pair()
@@ -57,7 +70,20 @@ extension Node {
 }
 
 extension Worker {
-    package func endBlockedWrites() { for client in Array(clients.all) { executor.endWrite(of: client) } }
+    /// Ends the waits that this side can no longer serve. A batch must not serve a client that waits to take an element,
+    /// and no message of the leader arrives here. So subscribers are disconnected, and so are clients that cache keys.
+    package func sendClientsToLeader() {
+        let getsNoChanges = core.conditions.current.standby.role == .superseded
+        for client in Array(clients.all) where !client.isClosed {
+            executor.endWrite(of: client)
+            let listens =
+                (client.isSubscriber || client.tracking != nil || client.isTrackingTarget) && !client.isRemote
+                && client.peer != .inProcess
+            if listens || getsNoChanges { _ = unblock(client, error: Executor.roleChangeText) }
+            guard listens, !client.isClosed else { continue }
+            if case .postponed = client.suspension { close(client) } else { closeAfterReplies(client) }
+        }
+    }
 
     /// Called at each tick of the first worker.
     func tendStandby() {

@@ -14,7 +14,12 @@ extension Node {
     package func user(named name: [UInt8]) -> User? { users.withLock { $0[name] } }
 
     /// Reads the ACL file, or the `user` and `role` lines if there is none. Shared entries replace those with their names.
-    package func loadUsers(_ configuration: Configuration) throws(Refusal) {
+    ///
+    /// - Parameter objection: returns why the users of the file must not replace the present ones.
+    package func loadUsers(
+        _ configuration: Configuration,
+        objection: (_ present: UserTable, _ loaded: UserTable) -> String? = { _, _ in nil }
+    ) throws(Refusal) {
         let (path, context) = (configuration.usersFile, RuleContext(core.table, configuration))
         guard !path.isEmpty else {
             return try users.withLock { users throws(Refusal) in
@@ -33,10 +38,13 @@ extension Node {
         }
         try users.withLock { users throws(Refusal) in
             let shared = sharedState.table.withLock { $0 }
-            try users.load(file, context, otherRoles: Set(shared.values(of: .role).keys)) {
+            var loaded = users
+            try loaded.load(file, context, otherRoles: Set(shared.values(of: .role).keys)) {
                 shared[SharedKey(.user, $0)] != nil
             }
-            users.adopt(shared, context)
+            loaded.adopt(shared, context)
+            if let reason = objection(users, loaded) { throw Refusal(reason) }
+            users = loaded
         }
         for (line, number) in zip(SavedText.lines(of: file, hasQuotes: false), 1...) where !SavedText.isComment(line) {
             if let doubt = SavedText.likelyMistake(in: line) {
