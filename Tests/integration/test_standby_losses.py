@@ -241,3 +241,13 @@ def test_a_slot_that_was_assigned_by_hand_is_a_break_although_its_former_owner_l
     archive.catch_up()
     tool.run("standby", standby, "--yes")
     assert catch_up(standby)["copies"] == "2" and standby.call("EXISTS", "{b}") == 0
+
+
+def test_a_copy_keeps_the_producers_of_a_stream(start, archive):
+    source, entry = start("apus", *archive.options), ("XADD", "s", "IDMP", "producer", 1, "*", "f", "v")
+    first = source.call(*entry)
+    standby = follow(start, archive)
+
+    tool.run("promote", standby, "--yes")
+
+    assert standby.call(*entry) == first

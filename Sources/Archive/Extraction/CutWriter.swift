@@ -18,7 +18,8 @@ struct CutWriter {
     var laterDecisions: [TransactionID: CommitDecision] = [:]
     /// See `ArchiveReader.isForRecovery`.
     var isForRecovery = false
-    var purpose = CopyPurpose.standby
+    /// Nil for a backup.
+    var purpose: CopyPurpose?
     private let archive: Archive
     private let catalog: Catalog
     private let cut: Cut
@@ -202,7 +203,7 @@ struct CutWriter {
             databaseCount: notes.map(\.databaseCount).max() ?? 1,
             memoryLimit: limit,
             tierFolder: space.folder,
-            dumpVersion: purpose == .feed ? .redis88 : nil
+            dumpVersion: purpose == nil || purpose == .comparison ? nil : .redis88
         )
         var archive = self.archive
         if limit > 0 { archive.readAheadByteLimit = min(archive.readAheadByteLimit, limit / 16) }
@@ -278,10 +279,10 @@ struct CutWriter {
 }
 
 package enum CopyPurpose {
-    /// Open transactions stay open, and each file has the functions.
+    /// Open transactions stay open, and each file has the functions. The files have the format whose payloads keep all
+    /// parts of a stream.
     case standby
-    /// Each transaction that was decided is whole, as at a cursor. Only the owner of slot 0 gives the functions. The files
-    /// have the format whose payloads keep all parts of a stream.
+    /// Each transaction that was decided is whole, as at a cursor. Only the owner of slot 0 gives the functions.
     case feed
     /// As `feed`, but with the present indexes of a cluster, and in the usual format.
     case comparison
