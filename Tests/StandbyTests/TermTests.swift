@@ -12,7 +12,7 @@ import Testing
 private func term(_ number: Int, _ cause: Term.Cause, by leader: String, group: UInt64 = 1, sides: [String] = [])
     -> Term
 {
-    let id = UInt64(100 * number) + UInt64(leader.utf8.last ?? 0)
+    let id = UInt64(100 * number) + leader.utf8.reduce(0) { $0 ^ UInt64($1) }
     return Term(group: group, number: number, id: id, cause: cause, leader: leader, sides: sides, time: 500)
 }
 

@@ -22,7 +22,7 @@ def accepting_costs(run: Callable[..., str]) -> str:
     try:
         return run()
     except Failed as failure:
-        if "pass --force to accept it" not in failure.output:
+        if "pass --force to accept it" not in str(failure):
             raise
         return failure.output + run("--force")
 
