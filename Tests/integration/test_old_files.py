@@ -2,13 +2,16 @@
 
 import os
 import shutil
+import time
 
 import pytest
 
 import tool
 from advice import Shop, covers
-from archives import apus
+from archives import Archive, apus
 from fleets import Fleet
+from nodes import preloading
+from standbys import form
 from wire import Null, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
@@ -22,7 +25,7 @@ def increment(node):
 
 def wait_for_note(node):
     """Waits until the node has noted that its whole append-only file is synced, and returns the size."""
-    note = node.folder / "appendonlydir.synced"
+    note = node.folder / "appendonlydir.appendonly.aof.synced"
     wait_for(lambda: note.exists() and note.read_text().split()[1:] == [str(increment(node).stat().st_size)], 30)
     return increment(node).stat().st_size
 
@@ -74,7 +77,7 @@ def test_a_crash_that_loses_only_unsynced_changes_is_no_loss(start, tmp_path):
     shop = Shop(start, tmp_path, 0)
     (node,) = shop.shard("{b}")
     shop.store("old")
-    size, note = wait_for_note(node), node.folder / "appendonlydir.synced"
+    size, note = wait_for_note(node), node.folder / "appendonlydir.appendonly.aof.synced"
     text = note.read_text()
     shop.store("new")
     node.kill()
@@ -138,3 +141,57 @@ def test_a_server_keeps_an_append_only_file_without_its_manifest(start, is_on):
     assert (folder / "other.aof.1.incr.aof").exists()
     (kept / "appendonlydir" / manifest.name).write_text(text)
     assert start("apus", "--dir", kept, "--appendonly", "yes").call("GET", "k") == b"v"
+
+
+#: While the file FULL exists, the disk has no block for an empty file.
+FULL_DISK = """
+#define _GNU_SOURCE
+#include <errno.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+ssize_t write(int file, const void *bytes, size_t count) {
+    struct stat facts;
+    if (!fstat(file, &facts) && S_ISREG(facts.st_mode) && !facts.st_size && !access("FULL", F_OK)) {
+        errno = ENOSPC;
+        return -1;
+    }
+    return syscall(SYS_write, file, bytes, count);
+}
+"""
+
+
+def test_a_rewrite_on_a_full_disk_is_no_loss(start, tmp_path):
+    full = tmp_path / "full"
+    (node,) = form(start, 1, *Archive(tmp_path).options, "--appendonly", "yes")
+    node.restart(env=preloading(FULL_DISK.replace("FULL", str(full)), tmp_path))
+    wait_for_value("OK", lambda: node.call("SET", "a", 1), 30)
+    wait_for_note(node)
+    node.call("SET", "b", 1)
+    full.touch()
+    node.call("BGREWRITEAOF")
+    time.sleep(2.5)  # The node syncs its file once a second.
+    node.kill()
+
+    node.start()
+    wait_for_value(b"1", lambda: node.call("GET", "a"), 30)
+    assert not list(node.folder.glob("set-aside-*"))
+
+
+def test_nodes_that_share_a_folder_have_notes_of_their_own(start, tmp_path):
+    def start_in_folder(kind, *options, **keywords):
+        name = f"node{len(nodes)}"
+        own = ("--appendfilename", f"{name}.aof", "--cluster-config-file", f"{name}.conf", "--archive-spool-dir", name)
+        nodes.append(start(kind, *options, *own, "--dir", tmp_path, **keywords))
+        return nodes[-1]
+
+    nodes = []
+    small, large = form(start_in_folder, 2, *Archive(tmp_path).options, "--appendonly", "yes")
+    assert small.call("SET", "{b}", 1) == large.call("SET", "{a}", "x" * 100_000) == "OK"
+    for node in nodes:
+        node.stop()
+
+    assert [node.start().call("DBSIZE") for node in nodes] == [1, 1]
+    small.stop()
+    os.truncate(next(tmp_path.glob("appendonlydir/node0.*.incr.aof")), 0)
+    assert small.start().call("DBSIZE") == 0 and large.restart().call("DBSIZE") == 1

@@ -25,8 +25,23 @@ package struct StrayFiles {
     private var logFolder: String { AppendOnlyFile.folder(configuration) }
     private var manifestPath: String { "\(logFolder)/\(AOFManifest.name(for: configuration.appendFileName))" }
     private var sharedPath: String { SharedStateFile(configuration).path }
-    private var logParts: [String] {
-        names(in: logFolder).filter { !$0.hasSuffix(".manifest") }.map { "\(logFolder)/\($0)" }
+    private var notePath: String { SyncedEnd.path(of: configuration.appendFileName, in: logFolder) }
+    private var logParts: [String] { logFiles.filter { !$0.hasSuffix(".manifest") } }
+
+    /// One rename moves a folder that no other server uses, so no crash leaves half of it.
+    private var wholeLog: [String] { logFiles.count == names(in: logFolder).count ? [logFolder] : logFiles }
+
+    /// The files in `logFolder`, without those of other servers, which have manifests of their own.
+    private var logFiles: [String] {
+        let (all, name) = (names(in: logFolder), configuration.appendFileName)
+        let others = all.filter { $0.hasSuffix(".manifest") && $0 != AOFManifest.name(for: name) }.map {
+            $0.dropLast(".manifest".count)
+        }
+        func isPart(_ file: String, of name: Substring) -> Bool {
+            file == name
+                || file.hasPrefix(name + ".") && [0, 2].contains(file.dropFirst(name.count + 1).count { $0 == "." })
+        }
+        return all.filter { file in !others.contains { isPart(file, of: $0) } }.map { "\(logFolder)/\($0)" }
     }
 
     package init(_ configuration: Configuration, _ rules: RDBReadingRules, _ log: Log) {
@@ -37,7 +52,7 @@ package struct StrayFiles {
     package func keepDataWithoutIdentity() throws(Failure) {
         let files = [configuration.dumpPath, "\(configuration.directory)/\(configuration.appendFileName)"]
         guard !configuration.clusterSeeds.isEmpty, (files + logParts).contains(where: mayHaveKeys) else { return }
-        let folder = try setAside([sharedPath] + files + [logFolder])
+        let folder = try setAside([sharedPath] + files + wholeLog)
         log.warning(
             "This node has data files, but \(configuration.clusterConfigFile) is missing or empty, and the cluster of its "
                 + "seeds may own their slots. It has moved the files to \(folder), and starts as a new, empty node."
@@ -52,7 +67,7 @@ package struct StrayFiles {
             logParts.contains(where: { Files.modificationTime($0) ?? .min > dumpTime }),
             logParts.contains(where: mayHaveKeys)
         else { return }
-        let folder = try setAside([logFolder])
+        let folder = try setAside(wholeLog)
         log.warning(
             "The append-only file has the newest data of this node, but appendonly is off, and \(sharedPath) is missing. "
                 + "The node has moved that file to \(folder), and starts without it."
@@ -95,7 +110,7 @@ package struct StrayFiles {
         let prefix = "\(logFolder)/\(configuration.appendFileName)."
         let parts = logParts.filter { $0.hasPrefix(prefix) && $0.dropFirst(prefix.count).count { $0 == "." } == 2 }
         guard parts.contains(where: mayHaveKeys) else { return }
-        let folder = try setAside(parts, under: configuration.appendFolderName)
+        let folder = try setAside(parts) + "/" + configuration.appendFolderName
         log.warning(
             "\(logFolder) has data, but \(manifestPath) is missing or empty. The server has moved the parts to \(folder), "
                 + "and starts without them. To load them there, give them a manifest. \(Self.manifestAdvice)"
@@ -104,13 +119,13 @@ package struct StrayFiles {
 
     /// Whether the files that the node would load lack changes that it has synced. No crash causes that.
     package var lacksSyncedChanges: Bool {
-        guard configuration.isAppendOnly, let end = SyncedEnd(beside: logFolder) else { return false }
+        guard configuration.isAppendOnly, let end = SyncedEnd(at: notePath) else { return false }
         if let text = Files.read(manifestPath), !text.isEmpty {
             return (try? text.withBytes { try AOFManifest(parsing: $0) }).map { end.isBeyond($0, in: logFolder) }
                 == true
         }
         // A file that an operator has just put here is newer than the note.
-        let noteTime = Files.modificationTime(SyncedEnd.path(beside: logFolder)) ?? .min
+        let noteTime = Files.modificationTime(notePath) ?? .min
         return Files.size("\(configuration.directory)/\(configuration.appendFileName)") <= 0
             && Files.modificationTime(configuration.dumpPath) ?? .max < noteTime
             && (configuration.archive.url.isEmpty || isBesideLog(configuration.dumpPath))
@@ -124,7 +139,7 @@ package struct StrayFiles {
         guard (files + logParts).contains(where: { !$0.hasSuffix("/") && Files.modificationTime($0) != nil }) else {
             return
         }
-        let folder = try setAside(files + [logFolder])
+        let folder = try setAside(files + wholeLog)
         log.warning(
             "The data files of this node are cut or old, and the archive has later data. The node has moved them to "
                 + "\(folder), and starts without them. To go on with these files instead, stop the node, move them back, "
@@ -198,15 +213,17 @@ package struct StrayFiles {
     }
 
     /// Moves those of the paths that exist into a new folder, and returns that folder.
-    private func setAside(_ paths: [String], under subfolder: String? = nil) throws(Failure) -> String {
+    private func setAside(_ paths: [String]) throws(Failure) -> String {
         var number = Clock.unixMilliseconds() / 1000
         var folder: String { "\(configuration.directory)/\(Self.folderPrefix)\(number)" }
         while Files.isFolder(folder) { number += 1 }
-        let place = subfolder.map { "\(folder)/\($0)" } ?? folder
+        let newLogFolder = "\(folder)/\(configuration.appendFolderName)"
         do throws(SystemError) {
-            for path in [folder, place] { try Files.makeFolder(path) }
+            try Files.makeFolder(folder)
             // Without a `dbfilename`, the path of the RDB file is that of `dir`.
             for path in paths where !path.hasSuffix("/") && Files.modificationTime(path) != nil {
+                let place = path.hasPrefix(logFolder + "/") ? newLogFolder : folder
+                if !Files.isFolder(place) { try Files.makeFolder(place) }
                 let target = "\(place)/\(path.split(separator: "/").last ?? "")"
                 if path == sharedPath {
                     // It lies beside nodes.conf, which may be on another file system.
@@ -218,12 +235,12 @@ package struct StrayFiles {
                 try Files.syncFolder(of: path)
             }
         } catch {
-            for path in [place, folder] { unsafe rmdir(path) }
+            for path in [newLogFolder, folder] { unsafe rmdir(path) }
             throw Failure(
                 text: "This node has lost a part of its files, and cannot move its data files to \(folder): \(error). "
                     + "Move them out of \(configuration.directory) yourself, and start the node again."
             )
         }
-        return place
+        return folder
     }
 }

@@ -162,7 +162,7 @@ extension AppendOnlyFile {
         case .endRewrite(let base, let result): try endRewrite(base, result)
         case .deleteHistory: try deleteHistory()
         case .stop:
-            Files.remove(SyncedEnd.path(beside: folder))
+            Files.remove(syncedEndPath)
             if disk.file >= 0 {
                 if fsync(disk.file) != 0 { noteFailedSync() }
                 close(disk.file)
@@ -225,10 +225,11 @@ extension AppendOnlyFile {
     }
 
     private func writeSyncedEnd() {
-        guard storage.core.isClusterEnabled, disk.file >= 0, disk.unreliableSequence == nil, !disk.waitsForBase else {
-            return
-        }
-        SyncedEnd(sequence: disk.sequence, byteCount: disk.size).write(beside: folder)
+        // The manifest may lack a part that is still being opened, as on a full disk.
+        guard storage.core.isClusterEnabled, disk.file >= 0, disk.unreliableSequence == nil, !disk.waitsForBase,
+            disk.openingPart == nil
+        else { return }
+        SyncedEnd(sequence: disk.sequence, byteCount: disk.size).write(to: syncedEndPath)
     }
 
     /// Returns whether the sync has succeeded.

@@ -40,7 +40,7 @@ extension Storage {
     package func loadAtStart(_ configuration: Configuration) throws(LoadingFailure) {
         try loadManifest()
         // The start has compared the files with this note, and the loading may cut them or begin new ones.
-        Files.remove(SyncedEnd.path(beside: appendOnlyFile.folder))
+        Files.remove(appendOnlyFile.syncedEndPath)
         guard !configuration.isAppendOnly else { return try loadAppendOnlyFile(configuration) }
         try loadDump(configuration)
         adoptLoadedShard()
