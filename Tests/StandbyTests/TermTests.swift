@@ -111,6 +111,23 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
         #expect(leadership(own: next).claims(against: term(1, .switchover, by: east)).isEmpty)
     }
 
+    @Test func `give a side the group of its source after a drill`() {
+        var drilled = progress(term(2, .detachment, by: north, group: 77))
+        drilled.url = east
+
+        let note = leadership().nextTerm(
+            .following,
+            leader: east,
+            after: drilled,
+            source: east,
+            [east: leadership()],
+            id: 5,
+            at: 1
+        )
+
+        #expect(note.group == 9 && note.number == 3)
+    }
+
     @Test func `show a later claim below a note`() {
         let later = term(3, .promotion, by: north)
 
@@ -136,7 +153,7 @@ private func progress(_ term: Term?, leadTime: Int64 = 0) -> StandbyProgress {
     }
 
     @Test func `open in format 1, and damaged ones never trap`() throws {
-        let stored: [UInt8] = [1, 2, 3, 2, 1, 97, 1, 1, 98, 4, 1, 99, 5]
+        let stored: [UInt8] = [1, 2, 3, 2, 1, 97, 1, 1, 98, 4, 1, 99, 5, 0]
         let expected = Term(
             group: 1,
             number: 2,

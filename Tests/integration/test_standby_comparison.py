@@ -8,7 +8,7 @@ import tool
 from archives import Archive, moment
 from gateways import TAGS, Cluster, Repeater, is_error, multi, start_member
 from open_transactions import KEYS, NEW, OpenTransaction
-from standbys import catch_up, state
+from standbys import catch_up, fails, state
 from test_standby import side, write_all_kinds
 from wire import wait_for
 
@@ -131,3 +131,17 @@ def test_a_hold_ends_by_itself(start, archive):
     catch_up(standby)
 
     assert standby.call("GET", "later") == b"1"
+
+
+def test_a_standby_that_has_stopped_does_not_pass(start, archive):
+    source = start("apus", *archive.options)
+    source.call("SET", "a", 1)
+    archive.catch_up()
+    standby = start("apus", "--standby-of", archive.url)
+    catch_up(standby)
+    source.restart()
+    fails(standby, "have begun anew")
+
+    result = tool.result("compare", standby, code=1)
+
+    assert result["equal"] and "have begun anew" in result["failure"]

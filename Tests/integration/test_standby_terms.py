@@ -285,3 +285,52 @@ def test_a_delayed_standby_passes_a_wrong_clock_of_its_source(start, tmp_path):
 
     wait_for_value(b"1", lambda: standby.call("GET", "a"), 30)
     assert time.monotonic() - written > 1.9 and catch_up(standby)["status"] == "ok"
+
+
+def test_a_recovered_leader_goes_on_telling_the_former_one(start, tmp_path):
+    east, west = Side(start, tmp_path / "east", 0, *DURABLE), Side(start, tmp_path / "west", 1)
+    tool.run("standby", west.node, "--of", east.archive.url, "--yes")
+    east.node.kill()
+    east.archive.path.rename(tmp_path / "away")
+    tool.run("promote", west.node, "--force", "--yes")
+    west.entry.call("SET", "a", 1)
+    rebuild(start, west)
+    tool.run("recover", west.node, "--yes")
+
+    (tmp_path / "away").rename(east.archive.path)
+
+    is_superseded(east.node.start())
+    assert west.entry.call("INCR", "a") == 2
+
+
+def test_a_leader_with_a_new_archive_is_stopped_by_the_standby_of_that(start, tmp_path):
+    east, west = pair(start, tmp_path, (0, 0), "--enable-protected-configs", "yes")
+    tool.run("switch", east.node, west.node, "--yes")
+    new = Archive(tmp_path / "new")
+    assert west.node.call("CONFIG", "SET", "archive-url", new.url) == "OK"
+    wait_for((new.path / "terms").exists, 30)
+    north = start("apus", "--standby-of", new.url)
+    catch_up(north)
+
+    tool.run("promote", north, "--yes")
+
+    is_superseded(west.node)
+
+
+def test_a_copy_of_the_data_of_a_leader_joins_no_group(start, tmp_path):
+    east, west = pair(start, tmp_path, (0, 0))
+    tool.run("switch", east.node, west.node, "--yes")
+    west.node.save()
+    archive = Archive(tmp_path / "staging")
+    staging = start("apus", *archive.options, start=False)
+    shutil.copy(west.node.folder / "dump.rdb", staging.folder)
+    staging.start()
+    wait_for((archive.path / "terms").exists, 30)
+    other = Side(start, tmp_path / "other", 0, "--standby-of", archive.url)
+    catch_up(other.node)
+
+    tool.run("promote", other.node, "--yes")
+
+    is_superseded(staging)
+    tool.run("switch", west.node, east.node, "--yes")
+    assert east.node.call("SET", "a", 1) == other.node.call("SET", "a", 1) == "OK"

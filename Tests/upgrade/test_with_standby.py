@@ -1,15 +1,17 @@
 """A standby and a feed of either version follow a source through its upgrade and the way back, and through moves."""
 
 import json
+import shutil
 import subprocess
 import time
 
 import pytest
 
 import nodes
+import tool
 from archives import Archive
 from gateways import Cluster, start_member
-from standbys import catch_up, commands, fails
+from standbys import catch_up, commands, fails, wait_until
 from test_upgrade import EARLIER, Member
 from wire import wait_for_value
 
@@ -92,3 +94,56 @@ def test_both_versions_notice_a_source_that_restarts_empty_in_its_upgrade(archiv
     for standby in started[1:]:
         fails(standby, "have begun anew")
         assert standby.call("GET", "key") == b"1"
+
+
+def pair(started, folder, versions):
+    """Returns a source and its standby, each with the attribute `archive`."""
+    for name, command in zip(("east", "west"), versions, strict=True):
+        archive, source = Archive(folder / f"{name}-store"), ["--standby-of", started[0].archive.url] if started else []
+        started.append(Single("apus", folder / name, "--appendonly", "yes", *archive.options, *source))
+        started[-1].start_as(command).archive = archive
+        archive.catch_up()
+    catch_up(started[1])
+    return started
+
+
+def lose(node):
+    node.kill()
+    shutil.rmtree(node.folder)
+    node.folder.mkdir()
+
+
+def test_an_upgraded_leader_stops_its_rebuilt_former_source(started, tmp_path):
+    east, west = pair(started, tmp_path, (EARLIER, EARLIER))
+    tool.run("switch", east, west, "--yes")
+    lose(east)
+    assert west.stop() == 0
+
+    west.start_as(nodes.APUS)
+
+    wait_until(east.start_as(nodes.APUS), lambda seen: seen["role"] == "superseded")
+    assert west.call("SET", "a", 1) == "OK"
+
+
+def test_a_rebuilt_leader_obeys_a_promotion_by_the_earlier_version(started, tmp_path):
+    east, west = pair(started, tmp_path, (EARLIER, nodes.APUS))
+    tool.run("switch", east, west, "--yes")
+    lose(west)
+    tool.run("promote", east, "--yes")
+    east.call("SET", "a", 1)
+
+    catch_up(west.start_as(nodes.APUS))
+
+    assert west.call("GET", "a") == b"1"
+
+
+def test_a_standby_takes_its_own_old_term_for_no_successor(started, tmp_path):
+    east, west = pair(started, tmp_path, (EARLIER, nodes.APUS))
+    tool.run("promote", west, "--yes")
+    tool.run("standby", east, "--yes")
+    tool.run("switch", west, east, "--yes")
+    east.kill()
+
+    tool.run("promote", west, "--yes")
+
+    wait_until(east.start_as(EARLIER), lambda seen: seen["role"] == "superseded")

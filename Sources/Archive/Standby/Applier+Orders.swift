@@ -21,7 +21,9 @@ extension Applier {
             try renewCancelledIdentity()
             let leadership = try? terms.own.leadership()
             fields["archive-id"] = leadership?.archiveID.map { "\($0)" }
-            fields["has-claim"] = leadership?.ownClaim.map { "\($0.cause != .detachment)" }
+            fields["has-claim"] = (leadership == nil ? nil : try? terms.own.ownClaim()).map {
+                "\($0.cause != .detachment)"
+            }
             fields["databases"] = "\(node.currentConfiguration.databaseCounts.usable)"
         case .hurry where !refusesWrites:
             // Reading all records would make the clients wait.
@@ -90,7 +92,7 @@ extension Applier {
 
     private func resume() throws {
         guard refusesWrites else { return }
-        guard let term = try terms.own.leadership().ownClaim else {
+        guard let term = try terms.own.ownClaim() else {
             throw ArchiveError("Its archive does not say that this side leads.")
         }
         data.forgetState()
@@ -108,9 +110,7 @@ extension Applier {
         let (leaderships, errors) = terms.survey(from: state.progress.url, state.progress)
         var fields = ["unreachable": errors.keys.sorted().joined(separator: " ")]
         guard state.role == .following, let source = leaderships[state.progress.url] else { return fields }
-        if source.ownClaim == nil, let leader = source.newest?.leader, !node.currentConfiguration.isOwnArchive(leader) {
-            fields["leader"] = leader
-        }
+        fields["leader"] = terms.leader(behind: source).flatMap { $0.isEmpty ? nil : $0 }
         do {
             guard let end = try follower.open(state.progress.url).unevenEnd() else { return fields }
             (fields["uneven-end"], fields["common-time"]) = ("\(end)", "\(end.commonWallTime)")
@@ -170,7 +170,7 @@ extension Applier {
 
     private func requireNoSuccessor(of url: String) throws {
         let source = terms.store(at: url)
-        guard try source.leadership().successor != nil || source.fence()?.hasTerm == false else { return }
+        guard try terms.successor(of: source.leadership()) != nil || source.fence()?.hasTerm == false else { return }
         throw ArchiveError("Another standby of the source was promoted, and may take writes.")
     }
 

@@ -63,7 +63,7 @@ final class Applier {
 
     func advance(_ limit: ApplyLimit) throws -> Follower.Outcome {
         let state = try data.state()
-        let ownClaim = state.role == .absent ? (try? terms.own.leadership())?.ownClaim : nil
+        let ownClaim = state.role == .absent ? try? terms.own.ownClaim() : nil
         switch state.duty(refusesWrites: refusesWrites, ownClaim: ownClaim, isAdmitted: terms.isAdmitted) {
         case .rest:
             data.forgetState()
@@ -156,13 +156,16 @@ final class Applier {
         if record.role == .following, progress.offer == 0, let note = try terms.review(progress) {
             try data.commit { if $0.role == .following { $0.progress.term = note } }
         }
-        guard record.role == .leading, !refusesWrites else { return [] }
-        guard let term = progress.term, term.isClaim else {
-            // Version 1.3 has begun this lead.
-            guard terms.isAdmitted else { return try writeFence(progress) }
-            let term = try terms.own.leadership().ownClaim ?? terms.claim(.switchover, after: StandbyProgress())
-            try changeLeader { $0.progress.term = term }
-            return try writeFence(progress)
+        // A recovered leader has no record.
+        let hasLostRecord =
+            try record.role == .absent && terms.own.lastLeadership?.ownClaim != nil && terms.own.ownClaim() != nil
+        guard record.role == .leading || hasLostRecord, !refusesWrites else { return [] }
+        let (own, url) = ((try? terms.own.leadership()) ?? Leadership(), node.currentConfiguration.archive.url)
+        guard let term = progress.term, term.isClaim, own.continues(term, at: url) else {
+            if terms.isAdmitted, let term = try terms.inheritedClaim(after: progress) {
+                try changeLeader { $0.lead(in: term) }
+            }
+            return progress.term == nil ? try writeFence(progress) : []
         }
         let errors = terms.spread(term, isUrgent: isUrgent)
         if let later = terms.deposal, later.outranks(term) || later.collides(with: term) {
@@ -191,6 +194,6 @@ final class Applier {
     private func changeLeader(_ change: (inout StandbyState) -> Void) throws {
         defer { data.forgetState() }
         data.forgetState()
-        if try data.state().role == .leading { try data.commit(skipsAhead: true, change) }
+        if try data.state().takesWrites { try data.commit(skipsAhead: true, change) }
     }
 }

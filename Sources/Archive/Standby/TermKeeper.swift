@@ -24,7 +24,7 @@ final class TermKeeper {
     private var others: [String: TermStore] = [:]
     /// In steady milliseconds.
     private var retryTimes: [String: Int64] = [:]
-    private var written: (id: UInt64, steadyTime: Int64)?
+    private var written: (id: UInt64, archiveID: UInt64?, steadyTime: Int64)?
     /// The end of an own archive that refuses this node, and since which steady time it has not grown.
     private var foreignEnd: (time: Int64, steadyTime: Int64)?
     /// Why the source of this standby does not lead.
@@ -83,17 +83,45 @@ final class TermKeeper {
     /// - Parameter isSuccessor: whether this side yields to the side of that archive, which does not lead yet.
     func note(following source: String, after progress: StandbyProgress, isSuccessor: Bool = false) -> Term {
         let leaderships = leadership(of: source)
-        let leader = isSuccessor || leaderships[source]?.ownClaim != nil ? nil : leaderships[source]?.newest?.leader
+        let leader = isSuccessor ? nil : leaderships[source].flatMap(leader(behind:))
         return next(.following, leader: leader ?? source, after: progress, source: source, leaderships)
+    }
+
+    /// Returns the archive of the side that a source follows. A source with version 1.3 begins no term, so its archive may
+    /// still name this side.
+    func leader(behind source: Leadership) -> String? {
+        source.ownClaim == nil ? source.newest.flatMap { isOwn($0.leader) ? nil : $0.leader } : nil
+    }
+
+    /// Returns the promotion of a third side that has superseded a source.
+    func successor(of source: Leadership) -> Term? { leader(behind: source) == nil ? nil : source.successor }
+
+    /// Returns a term for a side that leads without one: version 1.3 has begun its lead, or it has lost its record, or
+    /// the record is that of another side.
+    func inheritedClaim(after progress: StandbyProgress) throws -> Term? {
+        if let claim = try own.ownClaim() { return claim }
+        // Only after a switch to this very archive does the record prove that the former source has ended its writes.
+        guard progress.term == nil, try progress.offer == own.leadership().archiveID else {
+            return claim(.switchover, after: StandbyProgress())
+        }
+        if let later = leadership(of: progress.url)[progress.url]?.ownClaim, later.time > progress.leadTime {
+            try depose(by: later)
+            return nil
+        }
+        return claim(.switchover, after: progress)
     }
 
     /// Writes a term into the own archive, unless that refuses this node.
     func publish(_ term: Term) throws {
         let now = Clock.steadyMilliseconds()
-        guard isAdmitted, written.map({ $0.id != term.id || now - $0.steadyTime > Self.renewalMilliseconds }) != false
-        else { return }
+        guard isAdmitted, case let archiveID = try own.leadership().archiveID else { return }
+        if let written, (written.id, written.archiveID) == (term.id, archiveID),
+            now - written.steadyTime < Self.renewalMilliseconds
+        {
+            return
+        }
         try own.write(term, isOwn: term.isClaim)
-        written = (term.id, now)
+        written = (term.id, archiveID, now)
     }
 
     /// Lets a leader tell the other sides of its term, and learn of later ones.
@@ -129,24 +157,25 @@ final class TermKeeper {
     /// - Returns: the new note for its record, if it needs one.
     func review(_ progress: StandbyProgress) throws -> Term? {
         let (source, leadership) = (try store(at: progress.url).leadership(), (try? own.leadership()) ?? Leadership())
-        if let claim = leadership.ownClaim, isAdmitted, progress.term.map({ !$0.outranks(claim) }) != false {
+        let ownClaim = leadership.ownClaim == nil ? nil : try own.ownClaim()
+        if let claim = ownClaim, isAdmitted, progress.term.map({ !$0.outranks(claim) }) != false {
             failure = "Its own archive says that this side leads. Promote it with --force, or let it copy again."
             return nil
         }
-        failure = source.successor.map { Leadership.explainSupersededSource(leader: $0.leader) }
+        failure = successor(of: source).map { Leadership.explainSupersededSource(leader: $0.leader) }
         let wanted = note(following: progress.url, after: progress)
         guard let present = progress.term, !leadership.needsNote(of: wanted, after: present, source: source) else {
             return wanted
         }
         try publish(present)
-        try adoptArchive(with: leadership, interval: progress.intervalMilliseconds)
+        if leadership.newest != nil, ownClaim == nil { try adoptArchive(interval: progress.intervalMilliseconds) }
         return nil
     }
 
     /// A standby of new nodes continues the archive of the lost ones, if that names another leader and no longer grows.
-    private func adoptArchive(with leadership: Leadership, interval: Int64) throws {
-        guard node.archiver.status?.failure?.hasPrefix(ArchiveStatus.foreignOwner) == true, leadership.newest != nil,
-            leadership.ownClaim == nil, let archive = try own.archive()
+    private func adoptArchive(interval: Int64) throws {
+        guard node.archiver.status?.failure?.hasPrefix(ArchiveStatus.foreignOwner) == true,
+            let archive = try own.archive()
         else { return foreignEnd = nil }
         var end = try foreignEnd?.time ?? archive.report()?.lastTime ?? 0
         try archive.list("log", from: end) { name in
@@ -191,7 +220,7 @@ final class TermKeeper {
         )
     }
 
-    private func isOwn(_ url: String) -> Bool { node.currentConfiguration.isOwnArchive(url) }
+    private func isOwn(_ url: String) -> Bool { !url.isEmpty && node.currentConfiguration.isOwnArchive(url) }
 }
 
 extension Configuration {

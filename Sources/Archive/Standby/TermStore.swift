@@ -50,6 +50,12 @@ final class TermStore {
         return leadership
     }
 
+    /// The claim by which the side of this archive leads. A promotion of version 1.3 ends it with only a fence.
+    func ownClaim() throws -> Term? { try leadership().ownClaim.flatMap { try fence()?.hasTerm == false ? nil : $0 } }
+
+    /// The result of the last `leadership`, which costs no request.
+    var lastLeadership: Leadership? { known?.leadership }
+
     func write(_ term: Term, isOwn: Bool) throws {
         guard let archive = try archive() else { throw ArchiveError("\(settings().url) has no archive.") }
         known = nil

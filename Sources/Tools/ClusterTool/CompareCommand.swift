@@ -11,7 +11,7 @@ struct Compare: ClusterCommand {
     static let configuration = CommandConfiguration(
         abstract: "Says whether a standby equals its source at one moment.",
         discussion:
-            "It reads the nodes of the standby, and the archive of the source. The exit code is 1 if they differ."
+            "It reads the nodes of the standby, and the archive of the source. The exit code is 1 if they differ, or if the standby has stopped."
     )
 
     @Argument(help: "Any node of the standby, in place of --node.") var address: Endpoint?
@@ -38,6 +38,7 @@ struct Compare: ClusterCommand {
         let source = "its source of \(WallTime(result.time)), which had \(counted(result.keyCount, "key"))"
         terminal.show(lines: ["The standby \(result.equal ? "equals" : "differs from") \(source)."] + result.lines)
         try terminal.show(json: result)
-        if !result.equal { throw ExitCode.failure }
+        if let failure = result.failure { terminal.note("It does not follow its source. \(failure)") }
+        if !result.equal || result.failure != nil { throw ExitCode.failure }
     }
 }

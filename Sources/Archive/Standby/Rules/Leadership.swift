@@ -53,7 +53,7 @@ struct Leadership: Equatable, Sendable {
 
     /// Tells the operator of a deposed side what has happened.
     ///
-    /// - Parameter url: that of this archive.
+    /// - Parameter url: the URL of this archive.
     func explain(_ term: Term, at url: String) -> String {
         let leader = term.leader.isEmpty ? "a side without an archive" : "the side of \(term.leader)"
         guard rival == nil else {
@@ -79,7 +79,7 @@ struct Leadership: Equatable, Sendable {
     /// Returns a term whose number is greater than all that a side knows.
     ///
     /// - Parameters:
-    ///   - self: the leadership of the side's own archive.
+    ///   - self: the terms of the side's own archive.
     ///   - others: those of the other archives that it could read, by their URLs.
     func nextTerm(
         _ cause: Term.Cause,
@@ -94,13 +94,12 @@ struct Leadership: Equatable, Sendable {
         let group =
             cause == .detachment
             ? id
-            : others[source].flatMap {
-                $0.newest?.group ?? (source == progress.url ? progress.term?.group : nil) ?? $0.archiveID
-            }
+            : others[source].flatMap { $0.newest?.group ?? $0.archiveID }
                 ?? known.first?.group ?? progress.cursor?.archiveID ?? archiveID ?? id
         let members = others.values.compactMap(\.newest).filter { $0.group == group }
         let number = ((known + members).map(\.number).max() ?? 0) + 1
         var term = Term(group: group, number: number, id: id, cause: cause, leader: leader, time: time)
+        term.archiveID = archiveID ?? 0
         guard cause != .detachment else { return term }
         let named = (known + members).filter { $0.group == group }.sorted { $0.outranks($1) }.flatMap(\.archives)
         for url in [source] + named
@@ -114,7 +113,16 @@ struct Leadership: Equatable, Sendable {
         return term
     }
 
-    /// Whether a standby with this leadership and this term must note anew who leads.
+    /// Whether the side of this archive may lead with the claim of its record. A server that was started on a copy of a
+    /// leader's data has that claim, too, but another archive.
+    ///
+    /// - Parameter url: the URL of this archive.
+    func continues(_ claim: Term, at url: String) -> Bool {
+        claim.leader.isEmpty || ArchiveLocation(claim.leader) == ArchiveLocation(url) || claim.archiveID == archiveID
+            || entries.contains { $0.isOwn && $0.term.id == claim.id }
+    }
+
+    /// Whether the standby of this archive must note anew who leads.
     ///
     /// The note stays above the claim of the source, so that a promotion wins even if it cannot read that archive.
     func needsNote(of wanted: Term, after present: Term?, source: Leadership) -> Bool {

@@ -101,6 +101,13 @@ struct StandbyState: Equatable {
         (progress.identity, progress.needsCopy) = (identity ?? progress.identity, false)
     }
 
+    /// Gives a side that takes writes a term. The debt of a record with another term is not its own.
+    mutating func lead(in term: Term) {
+        assert(takesWrites && term.isClaim)
+        if progress.term != nil, progress.term?.id != term.id { progress.owesFence = false }
+        (role, progress.term) = (.leading, term)
+    }
+
     /// Refuses writes for good.
     mutating func supersede(by term: Term) {
         (role, progress.url, progress.cursor, progress.term) = (.superseded, term.leader, nil, term)

@@ -1,6 +1,8 @@
 // Says which side of a group of regions leads. Each archive of the group keeps the terms that it was told of.
 //
-//     group   number   id   cause   leader   sides   time   cursor   shown time      (later versions may add fields)
+//     group   number   id   cause   leader   sides   time   cursor   shown time   archive id
+//
+// Later versions may add fields.
 
 internal import ApusArchive
 internal import ApusProtocol
@@ -35,6 +37,8 @@ struct Term: Equatable, Sendable {
     var cursor = ""
     /// The moment of the former leader at that cursor, in Unix milliseconds.
     var shownTime: Int64 = 0
+    /// The id of the archive in which the term was begun; 0 if that could not be read.
+    var archiveID: UInt64 = 0
 
     var isClaim: Bool { cause != .following }
 
@@ -57,7 +61,7 @@ extension Term {
         (group, number, id) = (try reader.varint(), try reader.number(below: 1 << 47), try reader.varint())
         (cause, leader) = (Cause(rawValue: try reader.number()) ?? .promotion, try reader.string().text)
         (sides, time) = (try reader.list { try $0.string().text }, try reader.time())
-        (cursor, shownTime) = (try reader.string().text, try reader.time())
+        (cursor, shownTime, archiveID) = (try reader.string().text, try reader.time(), try reader.varint())
     }
 
     var encoded: [UInt8] {
@@ -71,6 +75,7 @@ extension Term {
         writer.numbers(time)
         writer.text(cursor)
         writer.numbers(shownTime)
+        writer.varint(archiveID)
         return writer.bytes
     }
 }

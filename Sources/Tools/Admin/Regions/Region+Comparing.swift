@@ -24,7 +24,9 @@ extension Region {
         }
         let source = Digester("the source")
         try readSource(state["source"], state["cursor"]) { try source.read($0?.array[...]) }
-        return StandbyComparison(own, with: source.contents, at: state.number("time"), limit: limit)
+        var result = StandbyComparison(own, with: source.contents, at: state.number("time"), limit: limit)
+        if case let failure = try info()["standby_error"], !failure.isEmpty { result.failure = failure }
+        return result
     }
 
     /// Returns nil if a batch, a failover or a move has come between the snapshots.

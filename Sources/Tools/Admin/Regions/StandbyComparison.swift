@@ -24,7 +24,9 @@ package struct StandbyComparison: Encodable, Sendable {
     }
 
     package let equal: Bool
-    /// That of the source, in Unix milliseconds.
+    /// Why the standby does not follow. It then equals only an old moment of its source.
+    package internal(set) var failure: String?
+    /// The moment of the source, in Unix milliseconds.
     package let time: Int64
     package let keyCount: Int
     let differenceCount: Int
