@@ -19,7 +19,7 @@ extension Applier {
             // A shard may have marked its record since the last batch.
             if !follower.isEndingCopy { data.forgetState() }
             try renewCancelledIdentity()
-            let leadership = try? terms.own.leadership()
+            let leadership = try? terms.own.leadership(isUrgent: true)
             fields["archive-id"] = leadership?.archiveID.map { "\($0)" }
             fields["has-claim"] = (leadership == nil ? nil : try? terms.own.ownClaim()).map {
                 "\($0.cause != .detachment)"
@@ -39,7 +39,7 @@ extension Applier {
         case .foresee: fields = try foresee()
         case .promote(let promotion):
             try promote(promotion)
-            let errors = (try? tendTerms(isUrgent: true)) ?? ["The archive of the source refuses the note."]
+            let errors = (try? tendTerms(insists: false)) ?? ["The archive of the source refuses the note."]
             fields["fence-error"] = errors.joined(separator: " ")
         case .resume: try resume()
         case .copy(let url):
@@ -107,6 +107,8 @@ extension Applier {
 
     private func foresee() throws -> [String: String] {
         let state = try data.state()
+        // The store of the source may be back since its last failure.
+        _ = try? terms.store(at: state.progress.url).leadership(isUrgent: true)
         let (leaderships, errors) = terms.survey(from: state.progress.url, state.progress)
         var fields = ["unreachable": errors.keys.sorted().joined(separator: " ")]
         guard state.role == .following, let source = leaderships[state.progress.url] else { return fields }

@@ -114,7 +114,11 @@ final class Applier {
         let state = try data.state()
         guard state.role == .following, state.progress.offer != 0, try !renewCancelledIdentity() else { return false }
         // A server that was started on the files of a standby has its identity, but not its archive.
-        guard try state.hasOffer(own: terms.own.leadership(), source: terms.store(at: state.progress.url).leadership()),
+        guard
+            try state.hasOffer(
+                own: terms.own.leadership(),
+                source: terms.store(at: state.progress.url).leadership(isUrgent: true)
+            ),
             node.archiver.status?.health != .failing
         else { return false }
         let term = terms.claim(.switchover, after: state.progress)
@@ -148,8 +152,10 @@ final class Applier {
     // MARK: Terms
 
     /// Exchanges terms with the archives of the group. Returns why other sides cannot be told of this side's lead.
+    ///
+    /// - Parameter insists: see `TermKeeper.spread`.
     @discardableResult
-    func tendTerms(isUrgent: Bool = false) throws -> [String] {
+    func tendTerms(insists: Bool = true) throws -> [String] {
         let record = node.core.standbyRecord
         let progress = try StandbyProgress(of: record)
         if record.role == .copying, let note = progress.term { try terms.publish(note) }
@@ -167,11 +173,11 @@ final class Applier {
             }
             return progress.term == nil ? try writeFence(progress) : []
         }
-        let errors = terms.spread(term, isUrgent: isUrgent)
+        let errors = terms.spread(term, insists: insists)
         if let later = terms.deposal, later.outranks(term) || later.collides(with: term) {
             try changeLeader { $0.supersede(by: later) }
         }
-        return try errors[progress.url] == nil && terms.isDue(progress.url)
+        return try errors[progress.url] == nil
             ? errors.values.sorted() + writeFence(progress) : errors.values.sorted()
     }
 

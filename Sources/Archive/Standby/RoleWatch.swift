@@ -31,7 +31,7 @@ final class RoleWatch {
     func look(serves: Bool) throws -> Verdict {
         let (record, mode) = (node.core.standbyRecord, node.core.conditions.current.standby)
         guard !mode.isOn || serves && [.yielding, .yielded].contains(record.role) else { return .mayGoOn }
-        let (leadership, url) = (try own.leadership(), node.currentConfiguration.archive.url)
+        let (leadership, url) = (try own.leadership(isUrgent: true), node.currentConfiguration.archive.url)
         isDetached = leadership.ownClaim?.cause == .detachment
         var progress = try StandbyProgress(of: record)
         if let term = leadership.deposal(of: record.role, progress) {

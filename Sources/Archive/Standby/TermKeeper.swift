@@ -16,14 +16,12 @@ internal import ApusSystem
 final class TermKeeper {
     /// A lifecycle rule deletes each object by its own age, and an old encryption key may be retired.
     private static let renewalMilliseconds: Int64 = 3_600_000
-    /// The store of a lost region may cost a timeout at each attempt.
-    private static let retryMilliseconds: Int64 = 20_000
 
     let own: TermStore
     private let node: Node
     private var others: [String: TermStore] = [:]
-    /// In steady milliseconds.
-    private var retryTimes: [String: Int64] = [:]
+    /// The id of the last term that each other archive was seen to know.
+    private var told: [String: UInt64] = [:]
     private var written: (id: UInt64, archiveID: UInt64?, steadyTime: Int64)?
     /// The end of an own archive that refuses this node, and since which steady time it has not grown.
     private var foreignEnd: (time: Int64, steadyTime: Int64)?
@@ -126,31 +124,27 @@ final class TermKeeper {
 
     /// Lets a leader tell the other sides of its term, and learn of later ones.
     ///
+    /// - Parameter insists: whether it waits again for a store that hangs, and has not got the term.
     /// - Returns: why some sides cannot be told, by the URLs of their archives.
-    func spread(_ term: Term, isUrgent: Bool) -> [String: String] {
+    func spread(_ term: Term, insists: Bool) -> [String: String] {
         var errors: [String: String] = [:]
         // The finding `failing-archive` reports a failure of the own store.
         try? publish(term)
-        if isUrgent { retryTimes = [:] }
         let ownID = (try? own.leadership())?.archiveID
-        for url in term.sides where !isOwn(url) && isDue(url) {
-            let start = Clock.steadyMilliseconds()
+        for url in term.sides where !isOwn(url) {
             do {
-                let leadership = try store(at: url).leadership()
+                let leadership = try store(at: url).leadership(isUrgent: insists && told[url] != term.id)
                 guard leadership.archiveID != nil else { throw ArchiveError("There is no archive.") }
                 guard leadership.archiveID != ownID else { continue }
                 if leadership.lacks(term) { try store(at: url).write(term, isOwn: false) }
+                told[url] = term.id
                 for later in leadership.claims(against: term) { try depose(by: later) }
             } catch {
                 errors[url] = "\(url): \(error)"
-                if Clock.steadyMilliseconds() - start > 1000 { retryTimes[url] = start + Self.retryMilliseconds }
             }
         }
         return errors
     }
-
-    /// Whether an archive is worth another attempt.
-    func isDue(_ url: String) -> Bool { retryTimes[url] ?? 0 <= Clock.steadyMilliseconds() }
 
     /// Lets a standby keep its note of the leader up to date.
     ///
@@ -199,7 +193,7 @@ final class TermKeeper {
     }
 
     private func leadership(of url: String) -> [String: Leadership] {
-        url.isEmpty ? [:] : (try? store(at: url).leadership()).map { [url: $0] } ?? [:]
+        url.isEmpty ? [:] : (try? store(at: url).leadership(isUrgent: true)).map { [url: $0] } ?? [:]
     }
 
     private func next(

@@ -13,7 +13,10 @@ final class TermStore {
     private static let hintName = "term"
     /// A writer may crash between its two objects.
     private static let listMilliseconds: Int64 = 60_000
+    /// A store that hangs costs a timeout at each request. Then the thread neither applies batches nor takes orders.
+    private static let restMilliseconds: Int64 = 120_000
 
+    private var hang: (error: any Error, steadyEnd: Int64)?
     private let settings: () -> ArchiveSettings
     private var opened: (settings: ArchiveSettings, store: any ObjectStore)?
     private var known: (hint: [UInt8]?, leadership: Leadership, steadyTime: Int64)?
@@ -24,7 +27,9 @@ final class TermStore {
     /// Returns nil if there is none yet.
     func archive() throws -> Archive? { try withStore { try Archive($0, Envelope(keyFile: $1.encryptionKeyFile)) } }
 
-    func leadership() throws -> Leadership {
+    /// - Parameter isUrgent: false repeats the error of a store that has just hung, without a request.
+    func leadership(isUrgent: Bool = false) throws -> Leadership {
+        if !isUrgent, let hang, Clock.steadyMilliseconds() < hang.steadyEnd { throw hang.error }
         let (hint, now) = (
             try withStore { store, _ in try store.get(Self.hintName)?.array }, Clock.steadyMilliseconds()
         )
@@ -76,9 +81,16 @@ final class TermStore {
         let settings = settings()
         if opened?.settings != settings { (opened, known) = (nil, nil) }
         guard !settings.url.isEmpty else { return nil }
-        let store = try opened.take()?.store ?? settings.openStore(attemptCount: 1)
-        let value = try body(store, settings)
-        opened = (settings, store)
-        return value
+        let start = Clock.steadyMilliseconds()
+        do {
+            let store = try opened.take()?.store ?? settings.openStore(attemptCount: 1)
+            let value = try body(store, settings)
+            (opened, hang) = ((settings, store), nil)
+            return value
+        } catch {
+            let end = Clock.steadyMilliseconds()
+            hang = end - start > 5000 ? (error, end + Self.restMilliseconds) : nil
+            throw error
+        }
     }
 }

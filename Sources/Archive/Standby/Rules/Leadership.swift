@@ -80,7 +80,7 @@ struct Leadership: Equatable, Sendable {
     ///
     /// - Parameters:
     ///   - self: the terms of the side's own archive.
-    ///   - others: those of the other archives that it could read, by their URLs.
+    ///   - others: the terms of the other archives that it could read, by their URLs.
     func nextTerm(
         _ cause: Term.Cause,
         leader: String,
