@@ -8,7 +8,7 @@ import time
 import pytest
 
 import tool
-from archives import Archive, apus, status
+from archives import Archive, apus, moment, status
 from gateways import is_error
 from standbys import catch_up, contents, fails, form, state, wait_until
 from test_archive_history import WrongClock
@@ -334,3 +334,19 @@ def test_a_copy_of_the_data_of_a_leader_joins_no_group(start, tmp_path):
     is_superseded(staging)
     tool.run("switch", west.node, east.node, "--yes")
     assert east.node.call("SET", "a", 1) == other.node.call("SET", "a", 1) == "OK"
+
+
+def test_the_command_for_lost_writes_opens_an_encrypted_archive(start, tmp_path):
+    (key := tmp_path / "key").write_text("ab" * 32)
+    archive = Archive(tmp_path, encryption_key_file=key)
+    source = start("apus", *archive.options, *DURABLE)
+    archive.catch_up()
+    standby = start("apus", "--standby-of", archive.url, *archive.access, "--standby-delay", "1h")
+    wait_until(standby, lambda seen: seen["role"] == "following")
+    end = moment()
+    source.call("SET", "lost", 1)
+    archive.catch_up()
+
+    printed = tool.run("promote", standby, "--to", f"{end:.3f}", "--yes").stdout
+
+    assert "lost" in lost_writes(printed) and "lost" in lost_writes(is_superseded(source))

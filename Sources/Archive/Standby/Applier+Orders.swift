@@ -58,6 +58,7 @@ extension Applier {
     private func describe(_ state: StandbyState) -> [String: String] {
         let progress = state.progress
         let fields: [String: String?] = [
+            "source-words": toolWords(for: progress.url),
             "role": "\(state.role)", "source": progress.url, "time": "\(progress.wallTime)",
             "identity": "\(progress.identity)", "successor": "\(progress.successor)",
             "cursor": progress.cursor?.description, "source-id": progress.cursor.map { "\($0.archiveID)" },
@@ -69,6 +70,8 @@ extension Applier {
         ]
         return fields.compactMapValues(\.self)
     }
+
+    private func toolWords(for url: String) -> String { node.currentConfiguration.foreignArchive(at: url).toolWords }
 
     private func yield(to successor: UInt64, at url: String, archiveID: UInt64) throws {
         guard case let state = try data.state(), state.takesWrites else { return }
@@ -107,12 +110,17 @@ extension Applier {
 
     private func foresee() throws -> [String: String] {
         let state = try data.state()
-        // The store of the source may be back since its last failure.
-        _ = try? terms.store(at: state.progress.url).leadership(isUrgent: true)
         let (leaderships, errors) = terms.survey(from: state.progress.url, state.progress)
         var fields = ["unreachable": errors.keys.sorted().joined(separator: " ")]
-        guard state.role == .following, let source = leaderships[state.progress.url] else { return fields }
-        fields["leader"] = terms.leader(behind: source).flatMap { $0.isEmpty ? nil : $0 }
+        if terms.store(at: state.progress.url).recentHang != nil { awaitOrder() }
+        guard state.role == .following else { return fields }
+        guard let source = leaderships[state.progress.url] else {
+            fields["end-error"] = errors[state.progress.url]
+            return fields
+        }
+        if let leader = terms.leader(behind: source), !leader.isEmpty {
+            (fields["leader"], fields["leader-words"]) = (leader, toolWords(for: leader))
+        }
         do {
             guard let end = try follower.open(state.progress.url).unevenEnd() else { return fields }
             (fields["uneven-end"], fields["common-time"]) = ("\(end)", "\(end.commonWallTime)")
@@ -135,6 +143,8 @@ extension Applier {
         // The last moment that all shards of the source have in common.
         var common: StandbyProgress?
         do {
+            // The follower has just tried that store, and each further request would cost a timeout.
+            if before.role == .following, let hang = terms.store(at: before.progress.url).recentHang { throw hang }
             if before.role == .following, !promotion.detaches, !promotion.isForced {
                 try requireNoSuccessor(of: before.progress.url)
             }
@@ -150,7 +160,8 @@ extension Applier {
                 throw ArchiveError("The standby has no whole copy. \(error)")
             }
             guard promotion.isForced else {
-                throw ArchiveError("\(error) With --force, the standby leads with the data that it has.")
+                let cause = "\(error)\("\(error)".hasSuffix(".") ? "" : ".")"
+                throw ArchiveError("\(cause) With --force, the standby leads with the data that it has.")
             }
         }
         let state = try data.state()

@@ -43,6 +43,9 @@ final class Applier {
     /// Suspends `standby-delay` and the pauses for some seconds, for a switch.
     func hurry() { hurryEnd = Clock.steadyMilliseconds() + Self.hurryMilliseconds }
 
+    /// Keeps the thread free for the order that follows, although the store of the source hangs.
+    func awaitOrder() { holdEnd = Clock.steadyMilliseconds() + 3000 }
+
     /// Takes one step, and returns the milliseconds until the next one is due.
     func advance() throws -> Int64 {
         let isHurried = Clock.steadyMilliseconds() < hurryEnd
@@ -85,7 +88,7 @@ final class Applier {
                 try data.announce(source: state.progress.url)
             }
             follower.remark = terms.failure
-            let outcome = try follower.advance(limit)
+            let outcome = try follower.advance(limit, from: terms.store(at: state.progress.url))
             return try outcome == .isAtEnd && acceptYield() ? .hasMore : outcome
         case .completeYield: try completeYield(state.progress)
         case .completePromotion: try lead()

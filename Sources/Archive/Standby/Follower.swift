@@ -187,7 +187,9 @@ final class Follower {
     // MARK: Following
 
     /// Commits the next batch, or reads the store.
-    func advance(_ limit: ApplyLimit) throws -> Outcome {
+    ///
+    /// - Parameter source: it learns whether its store hangs.
+    func advance(_ limit: ApplyLimit, from source: TermStore) throws -> Outcome {
         try data.runChores()
         // The feed may have no way on after the time of the copy.
         if let feed, isEndingCopy {
@@ -201,7 +203,7 @@ final class Follower {
             self.feed = nil
         }
         let progress = try data.state().progress
-        let feed = try self.feed.take() ?? resume(progress)
+        let feed = try self.feed.take() ?? source.watching { try resume(progress) }
         if base != progress.cursor, let cursor = progress.cursor {
             feed.seek(to: cursor)
             held = nil
@@ -211,7 +213,7 @@ final class Follower {
         // After a failure of the store, the feed is opened again, because the keys or the settings may have changed.
         do {
             if held == nil { held = try feed.next(through: limit.logicalTime) }
-            if held == nil, feed.cursor.time < limit.logicalTime { try feed.fetch() }
+            if held == nil, feed.cursor.time < limit.logicalTime { try source.watching(feed.fetch) }
             (self.feed, base) = (feed, nil)
             let outcome = try commitBatch(of: feed, isEndingCopy && openIntents != [] ? ApplyLimit() : limit)
             base = try data.state().progress.cursor

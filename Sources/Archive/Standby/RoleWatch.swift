@@ -31,11 +31,11 @@ final class RoleWatch {
     func look(serves: Bool) throws -> Verdict {
         let (record, mode) = (node.core.standbyRecord, node.core.conditions.current.standby)
         guard !mode.isOn || serves && [.yielding, .yielded].contains(record.role) else { return .mayGoOn }
-        let (leadership, url) = (try own.leadership(isUrgent: true), node.currentConfiguration.archive.url)
+        let (leadership, words) = (try own.leadership(isUrgent: true), node.currentConfiguration.archive.toolWords)
         isDetached = leadership.ownClaim?.cause == .detachment
         var progress = try StandbyProgress(of: record)
         if let term = leadership.deposal(of: record.role, progress) {
-            (progress.url, progress.failure, progress.term) = (term.leader, leadership.explain(term, at: url), term)
+            (progress.url, progress.failure, progress.term) = (term.leader, leadership.explain(term, at: words), term)
         } else if let fence = try own.fence() {
             guard fence.stops(record.role, progress) else {
                 if serves, record.role == .leading { try own.removeFence() }
@@ -43,7 +43,7 @@ final class RoleWatch {
             }
             progress.url = fence.url
             progress.failure =
-                "Its standby was promoted. \(lostWritesCommand(in: url, from: fence.cursor)) shows the writes that were lost."
+                "Its standby was promoted. \(lostWritesCommand(in: words, from: fence.cursor)) shows the writes that were lost."
         } else {
             return .mayGoOn
         }

@@ -53,7 +53,9 @@ final class TermKeeper {
         var (leaderships, errors) = ([String: Leadership](), [String: String]())
         var due = ([source] + (progress.term?.archives ?? []))[...]
         while let url = due.popFirst(), leaderships.count + errors.count <= 2 * Term.sideLimit {
-            guard !url.isEmpty, !isOwn(url), leaderships[url] == nil, errors[url] == nil else { continue }
+            guard !url.isEmpty, url == source || !isOwn(url), leaderships[url] == nil, errors[url] == nil else {
+                continue
+            }
             do { leaderships[url] = try store(at: url).leadership() } catch { errors[url] = "\(error)" }
             if url == source { due += leaderships[url]?.newest?.archives ?? [] }
         }
@@ -131,7 +133,7 @@ final class TermKeeper {
         // The finding `failing-archive` reports a failure of the own store.
         try? publish(term)
         let ownID = (try? own.leadership())?.archiveID
-        for url in term.sides where !isOwn(url) {
+        for url in term.sides where !node.currentConfiguration.isOwnArchive(url) {
             do {
                 let leadership = try store(at: url).leadership(isUrgent: insists && told[url] != term.id)
                 guard leadership.archiveID != nil else { throw ArchiveError("There is no archive.") }
@@ -214,7 +216,10 @@ final class TermKeeper {
         )
     }
 
-    private func isOwn(_ url: String) -> Bool { !url.isEmpty && node.currentConfiguration.isOwnArchive(url) }
+    /// A term names an archive without its store.
+    private func isOwn(_ url: String) -> Bool {
+        !url.isEmpty && ArchiveLocation(url) == ArchiveLocation(node.currentConfiguration.archive.url)
+    }
 }
 
 extension Configuration {

@@ -3,8 +3,10 @@
 // Each term is an object in the folder `terms`: a flag for `isOwn`, and then the term. A list costs as much as twelve
 // reads. So a writer also replaces the object `term`, and a reader lists the folder only when that object has changed.
 
+internal import ApusAdmin
 internal import ApusArchive
 internal import ApusConfiguration
+internal import ApusFeed
 internal import ApusProtocol
 internal import ApusSystem
 
@@ -15,6 +17,8 @@ final class TermStore {
     private static let listMilliseconds: Int64 = 60_000
     /// A store that hangs costs a timeout at each request. Then the thread neither applies batches nor takes orders.
     private static let restMilliseconds: Int64 = 120_000
+    /// A request that fails after so long has run into a timeout.
+    private static let hangMilliseconds: Int64 = 5000
 
     private var hang: (error: any Error, steadyEnd: Int64)?
     private let settings: () -> ArchiveSettings
@@ -24,12 +28,26 @@ final class TermStore {
     /// - Parameter settings: they may change at any time. With an empty URL, there is no archive.
     init(_ settings: @escaping () -> ArchiveSettings) { self.settings = settings }
 
+    /// The error of the last request, if that has run into a timeout.
+    var recentHang: (any Error)? { hang.flatMap { Clock.steadyMilliseconds() < $0.steadyEnd ? $0.error : nil } }
+
+    /// Runs requests to this store, and notes whether it hangs.
+    func watching<Value>(_ requests: () throws -> Value) throws -> Value {
+        let (start, result) = (Clock.steadyMilliseconds(), Result(catching: requests))
+        let end = Clock.steadyMilliseconds()
+        hang = nil
+        if case .failure(let error) = result, !(error is FeedBreak), end - start > Self.hangMilliseconds {
+            hang = (error, end + Self.restMilliseconds)
+        }
+        return try result.get()
+    }
+
     /// Returns nil if there is none yet.
     func archive() throws -> Archive? { try withStore { try Archive($0, Envelope(keyFile: $1.encryptionKeyFile)) } }
 
     /// - Parameter isUrgent: false repeats the error of a store that has just hung, without a request.
     func leadership(isUrgent: Bool = false) throws -> Leadership {
-        if !isUrgent, let hang, Clock.steadyMilliseconds() < hang.steadyEnd { throw hang.error }
+        if !isUrgent, let recentHang { throw recentHang }
         let (hint, now) = (
             try withStore { store, _ in try store.get(Self.hintName)?.array }, Clock.steadyMilliseconds()
         )
@@ -81,16 +99,24 @@ final class TermStore {
         let settings = settings()
         if opened?.settings != settings { (opened, known) = (nil, nil) }
         guard !settings.url.isEmpty else { return nil }
-        let start = Clock.steadyMilliseconds()
-        do {
+        return try watching {
             let store = try opened.take()?.store ?? settings.openStore(attemptCount: 1)
             let value = try body(store, settings)
-            (opened, hang) = ((settings, store), nil)
+            opened = (settings, store)
             return value
-        } catch {
-            let end = Clock.steadyMilliseconds()
-            hang = end - start > 5000 ? (error, end + Self.restMilliseconds) : nil
-            throw error
         }
+    }
+}
+
+extension ArchiveSettings {
+    /// The words with which `apus archive` opens this archive.
+    var toolWords: String {
+        let options = [
+            ("endpoint", endpoint), ("region", region), ("credentials-file", credentialsFile),
+            ("encryption-key-file", encryptionKeyFile),
+        ]
+        return ([url] + options.filter { !$1.isEmpty }.flatMap { ["--\($0)", $1] }).map(shellWord).joined(
+            separator: " "
+        )
     }
 }

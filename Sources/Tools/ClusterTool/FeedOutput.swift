@@ -76,13 +76,15 @@ struct FeedOutput {
         try save(step.cursor)
     }
 
-    /// Gives the reader the true expiries, after a snapshot.
-    mutating func endPostponement(isFinal: Bool) throws {
+    /// Gives the reader the true expiries, after a snapshot. Returns false if it has them already.
+    @discardableResult
+    mutating func endPostponement(isFinal: Bool) throws -> Bool {
         try flush()
-        guard printer.postponement != nil, let savedCursor else { return }
+        guard printer.postponement != nil, let savedCursor else { return false }
         printer.endPostponement(isFinal: isFinal)
         try Self.write(printer.takeOutput())
         try save(savedCursor)
+        return true
     }
 
     mutating func save(_ cursor: FeedCursor) throws {

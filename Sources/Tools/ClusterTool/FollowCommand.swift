@@ -82,7 +82,7 @@ struct Follow: ArchiveCommand {
                 while let step = try feed.next(through: limit ?? .max) {
                     guard limit != nil || step.wallTime <= end?.wallTime ?? .max else {
                         if step.entries.isEmpty { try output.add(step) }
-                        return try output.endPostponement(isFinal: true)
+                        return _ = try output.endPostponement(isFinal: true)
                     }
                     try output.add(step)
                     (advancedAt, remark) = (Clock.steadyMilliseconds(), "")
@@ -104,8 +104,10 @@ struct Follow: ArchiveCommand {
                 continue
             }
             // A reader that has held the feed up is behind again.
-            if feed.cursor.time < limit ?? .max, Clock.steadyMilliseconds() - fetchedAt < 1000 {
+            if feed.cursor.time < limit ?? .max, Clock.steadyMilliseconds() - fetchedAt < 1000,
                 try output.endPostponement(isFinal: false)
+            {
+                terminal.note("The feed has caught up. The server is ready for clients when it has set the expiries.")
             }
             if isLate, Clock.steadyMilliseconds() - advancedAt > Self.patienceMilliseconds {
                 explain("The feed waits for \(feed.awaited).")

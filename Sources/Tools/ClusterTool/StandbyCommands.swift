@@ -82,7 +82,7 @@ struct Promote: ClusterCommand {
         var promotion = PromotionOptions()
         (promotion.time, promotion.detaches) = (time, detach)
         (promotion.isForced, promotion.takesEachShard) = (force, eachShard)
-        try consent.carryOut(Region(options.entrance(at: address)).promoting(promotion), terminal)
+        try consent.carryOut(Region(options.entrance(at: address)).promoting(promotion, terminal), terminal)
     }
 }
 

@@ -53,8 +53,8 @@ struct Leadership: Equatable, Sendable {
 
     /// Tells the operator of a deposed side what has happened.
     ///
-    /// - Parameter url: the URL of this archive.
-    func explain(_ term: Term, at url: String) -> String {
+    /// - Parameter archive: the words with which the tool opens this archive.
+    func explain(_ term: Term, at archive: String) -> String {
         let leader = term.leader.isEmpty ? "a side without an archive" : "the side of \(term.leader)"
         guard rival == nil else {
             return
@@ -65,7 +65,8 @@ struct Leadership: Equatable, Sendable {
         // A cursor in the archive of a standby in between is of no use here. The clocks of two sides differ a little.
         let start =
             FeedCursor(term.cursor)?.archiveID == archiveID ? term.cursor : "\(WallTime(max(0, term.shownTime - 1000)))"
-        return "Its standby was promoted. \(lostWritesCommand(in: url, from: start)) shows the writes that were lost."
+        return
+            "Its standby was promoted. \(lostWritesCommand(in: archive, from: start)) shows the writes that were lost."
     }
 
     /// Tells the operator of a standby why its data stand still.
@@ -102,7 +103,9 @@ struct Leadership: Equatable, Sendable {
         term.archiveID = archiveID ?? 0
         guard cause != .detachment else { return term }
         let named = (known + members).filter { $0.group == group }.sorted { $0.outranks($1) }.flatMap(\.archives)
-        for url in [source] + named
+        // In another store, the source may have the same URL as this side.
+        if !source.isEmpty { term.sides.append(source) }
+        for url in named
         where !url.isEmpty && !term.archives.map(ArchiveLocation.init).contains(ArchiveLocation(url))
             && others[url]?.newest?.group ?? group == group
         {
@@ -154,6 +157,6 @@ extension Term {
     var archives: [String] { ([leader] + sides).filter { !$0.isEmpty } }
 }
 
-func lostWritesCommand(in url: String, from start: String) -> String {
-    "`apus archive follow \(url) --from \(start) --to latest --each-shard`"
+func lostWritesCommand(in archive: String, from start: String) -> String {
+    "`apus archive follow \(archive) --from \(start) --to latest --each-shard`"
 }

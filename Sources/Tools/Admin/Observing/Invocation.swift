@@ -62,7 +62,7 @@ extension NodeAddress {
     }
 }
 
-private func shellWord(_ value: any CustomStringConvertible) -> String {
+package func shellWord(_ value: any CustomStringConvertible) -> String {
     let word = value.description
     let isPlain = word.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.:/+@".contains($0)) }
     if value is ShellVariable || isPlain && !word.isEmpty { return word }

@@ -122,12 +122,12 @@ struct NodeCheck {
         case .failingStandby:
             (
                 "does not follow its source. \(node.info["standby_error"])",
-                "Mend the cause, and the standby goes on by itself. If the changes that it needs are lost, `apus cluster standby` copies all data again."
+                "Mend the cause, and the standby goes on by itself. If the changes that it needs are lost, `apus cluster standby` copies all data again. If the source is lost, promote this side."
             )
         case .superseded:
             (
                 "refuses writes (READONLY). \(node.info["standby_error"])",
-                "Send the clients to the promoted cluster. Then `apus cluster standby` makes this one its standby."
+                "Send the clients to the side that leads. Then `apus cluster standby` makes this one its standby."
             )
         case .archiveGap:
             (

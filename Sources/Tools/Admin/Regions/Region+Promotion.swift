@@ -15,11 +15,11 @@ package struct PromotionOptions: Sendable {
 }
 
 extension Region {
-    package func promoting(_ options: PromotionOptions) throws -> Change {
+    package func promoting(_ options: PromotionOptions, _ reporter: any Reporter) throws -> Change {
         let info = try freshInfo()
         let (source, isStandby) = (info["standby_source"], info["standby_role"] != "none")
         if !isStandby, try order("DESCRIBE")["role"] == "absent" { throw AdminError("\(name) is no standby.") }
-        let outlook = isStandby ? try foresee() : nil
+        let outlook = isStandby ? try foresee(reporter) : nil
         guard outlook != nil || !options.takesEachShard || !isStandby else {
             throw AdminError("\(name): --each-shard needs Apus 1.4 or later.")
         }
@@ -33,7 +33,8 @@ extension Region {
         if !options.detaches {
             steps.append("Tell \(leader.map { "the leader of \($0)" } ?? "the former source") to stop writing.")
         }
-        var change = Change(plan: isStandby ? steps : []) { [self] in try promote(options, behind: leader, $0) }
+        let leaderWords = leader == nil ? nil : outlook?["leader-words"]
+        var change = Change(plan: isStandby ? steps : []) { [self] in try promote(options, behind: leaderWords, $0) }
         guard isStandby else { return change }
         change.remarks = [
             info["standby_role"] == "superseded"
@@ -46,8 +47,8 @@ extension Region {
     }
 
     /// Returns nil for a node of version 1.3, which does not know the order.
-    private func foresee() throws -> State? {
-        do { return try order("FORESEE") } catch let error as AdminError
+    private func foresee(_ reporter: any Reporter) throws -> State? {
+        do { return try order(["FORESEE"], reporter) } catch let error as AdminError
             where error.description.hasSuffix("`promote` or `standby`.")
         {
             return nil
@@ -63,7 +64,9 @@ extension Region {
             )
         }
         if !outlook["end-error"].isEmpty {
-            remarks.append("Warning: it is not known whether some shards have later changes. \(outlook["end-error"])")
+            remarks.append(
+                "Warning: it is not known whether the source has uploaded later changes. \(outlook["end-error"])"
+            )
         }
         let isBeforeEnd =
             options.time.wallTime ?? .max <= outlook.number("common-time")
@@ -80,18 +83,19 @@ extension Region {
         return remarks + ["Warning: \(end) The standby drops them. With --each-shard, it gets them."]
     }
 
-    /// - Parameter leader: the archive of the side that the source has followed.
+    /// - Parameter leader: the words that open the archive of the side that the source has followed.
     private func promote(_ options: PromotionOptions, behind leader: String?, _ reporter: any Reporter) throws {
         let time = options.time
         let words: [any RequestWord] = [
             "PROMOTE", time.wallTime ?? .max, time.logicalTime ?? .max, "\(options.detaches)", "\(options.isForced)",
         ]
-        let state = try order(words + (options.takesEachShard ? ["true"] : []))
+        let state = try order(words + (options.takesEachShard ? ["true"] : []), reporter)
+        let source = state[state["source-words"].isEmpty ? "source" : "source-words"]
         if state["cursor"].isEmpty {
             reporter.note("\(name) takes writes.")
             if case let start = state.number("shown-time"), start > 1000, !state["source"].isEmpty {
                 reporter.note(
-                    "This shows the writes of the other side: apus archive follow \(state["source"]) --from \(WallTime(start - 1000)) --to latest --each-shard"
+                    "This shows the writes of the other side: apus archive follow \(source) --from \(WallTime(start - 1000)) --to latest --each-shard"
                 )
             }
         } else {
@@ -101,7 +105,7 @@ extension Region {
             // The clocks of two sides differ a little.
             let (url, start) =
                 leader.map { ($0, "\(WallTime(max(0, shown - 1000)))") }
-                ?? (state["source"], state[hasTerm ? "lost-after" : "cursor"])
+                ?? (source, state[hasTerm ? "lost-after" : "cursor"])
             reporter.note(
                 "If the source uploads later ones, this shows them: apus archive follow \(url) --from \(start) --to latest --each-shard"
             )

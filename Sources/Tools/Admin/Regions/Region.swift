@@ -38,13 +38,15 @@ package final class Region: Sendable {
     func order(_ words: any RequestWord...) throws -> State { try order(words) }
 
     @discardableResult
-    func order(_ words: [any RequestWord]) throws -> State {
+    func order(_ words: [any RequestWord], _ reporter: (any Reporter)? = nil) throws -> State {
         let request = Request(["CLUSTER", "STANDBY", "\(UInt64.random(in: 0 ... .max))"] + words)
         var reply = Reply.null
-        while !(try poll(forSeconds: 60) {
+        while !(try poll(forSeconds: 10) {
             reply = try askKeeper(request)
             return reply != .null
-        }) {}
+        }) {
+            reporter?.note("\(name) is still at work. If the store of its source hangs, that takes about a minute.")
+        }
         if let error = reply.error {
             let isOld = error.lowercased().hasPrefix("err unknown subcommand")
             throw AdminError(
