@@ -47,7 +47,8 @@ package struct ArchiveState: Sendable {
             for name in spooled { queue.add(name) }
             adopt(facts, at: now, &effects)
         case .logged(let end):
-            if facts.loss == nil, bases.isDue(end, waitingCount: queue.baseCount, facts.settings) {
+            let retention = auditor?.retention(under: facts.settings) ?? 0
+            if facts.loss == nil, bases.isDue(end, waitingCount: queue.baseCount, retention: retention) {
                 effects.append(.takeBase)
             }
         case .baseWritten(let position, let byteCount):

@@ -49,6 +49,8 @@ final class ArchiveWorld {
 
     func number(_ range: Range<Int>) -> Int { .random(in: range, using: &random) }
 
+    func change(retention: String) { settings.retention = retention }
+
     func newID() -> UInt64 {
         lastID += 1
         return lastID

@@ -76,6 +76,43 @@ import Testing
         #expect(world.bucket.objects.filter { world.now - $1.writtenAt > 360_000 }.keys.sorted() == [])
     }
 
+    @Test(arguments: [ArchiveWorld.Event.restart, .failover])
+    func `deletes nothing for a shorter retention in its first day`(event: ArchiveWorld.Event) {
+        let world = ArchiveWorld(seed: 1, shardCount: 1, retention: "1h")
+        world.run(seconds: 40, isRecorded: false)
+        let names = Set(world.bucket.objects.keys)
+        world.change(retention: "10s")
+        for _ in 0..<2 {
+            world.undergo(event)
+            world.run(seconds: 70, isRecorded: false)
+        }
+        #expect(names.subtracting(world.bucket.objects.keys) == [])
+        #expect(world.bucket.objects.keys.count { $0.contains("base/") } <= 3)
+    }
+
+    @Test func `follows a shorter retention after a day, and a longer one at once`() throws {
+        let (hour, day): (Int64, Int64) = (3_600_000, 86_400_000)
+        var report = AuditReport(at: 1)
+        report.retention = HeldRetention(7 * day)
+        func audit(after milliseconds: Int64, setting: Int64) throws -> Int64? {
+            report = try report.encoded.withBytes { try AuditReport($0) }
+            report.retention?.advance(by: milliseconds, setting: setting)
+            return report.retention?.applied(to: setting)
+        }
+        #expect(try audit(after: 2 * day, setting: 2 * hour) == 7 * day)
+        #expect(try audit(after: day - 1, setting: 2 * hour) == 7 * day)
+        #expect(try audit(after: 1, setting: hour) == 7 * day)
+        #expect(try audit(after: day - 1, setting: hour) == 7 * day)
+        #expect(try audit(after: 1, setting: hour) == hour)
+        #expect(try audit(after: 1, setting: 0) == 0)
+        #expect(try audit(after: 1, setting: 30 * day) == 0)
+
+        // The report of version 1.3 ends before the flag of the retention.
+        report = try Array(AuditReport(at: 1).encoded.dropLast()).withBytes { try AuditReport($0) }
+        #expect(try audit(after: hour, setting: hour) == 0)
+        #expect(try audit(after: day, setting: hour) == hour)
+    }
+
     @Test func `has a report and an inventory that survive damage`() throws {
         let world = ArchiveWorld(seed: 1, shardCount: 2)
         world.undergo(.failover)

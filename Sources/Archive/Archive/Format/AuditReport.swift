@@ -19,6 +19,8 @@ package struct AuditReport: Equatable, Sendable {
     /// The newest ones, the oldest first.
     package var gaps: [Range<Int64>] = []
     package var ages = ObservedAges()
+    /// Nil until the first audit has ended.
+    package var retention: HeldRetention?
     /// Whether the audit has only begun, and must list the whole store for lack of an inventory.
     package var isProvisional = false
     /// Why a recent object cannot be read.
@@ -39,6 +41,8 @@ package struct AuditReport: Equatable, Sendable {
         let texts = try [reader.string(), reader.string()].map { $0.isEmpty ? nil : $0.text }
         (fault, surveyFailure) = (texts[0], texts[1])
         isProvisional = try reader.flag()
+        // Version 1.3 does not say which retention it has had, so the present one may be shorter.
+        retention = reader.isAtEnd ? HeldRetention(0) : try reader.flag() ? try HeldRetention(from: &reader) : nil
     }
 
     package var encoded: [UInt8] {
@@ -49,6 +53,8 @@ package struct AuditReport: Equatable, Sendable {
         ages.write(to: &writer)
         for text in [fault, surveyFailure] { writer.text(text ?? "") }
         writer.flag(isProvisional)
+        writer.flag(retention != nil)
+        retention?.write(to: &writer)
         return writer.bytes
     }
 }

@@ -102,10 +102,14 @@ package struct Audit: Sendable {
         }
         report.gaps = all.sorted { $0.upperBound < $1.upperBound }.suffix(Self.gapLimit)
         report.ages = former?.ages ?? ObservedAges()
+        let (elapsed, setting) = (former == last?.report ? last?.age ?? 0 : 0, settings.retentionMilliseconds)
+        var retention = former?.retention ?? HeldRetention(setting)
+        retention.advance(by: elapsed, setting: setting)
+        report.retention = retention
         report.ages.advance(
-            by: former == last?.report ? last?.age ?? 0 : 0,
+            by: elapsed,
             restorableTime: report.restorableTime,
-            retention: settings.retentionMilliseconds
+            retention: retention.applied(to: setting)
         )
         return report
     }

@@ -11,7 +11,10 @@ package struct Survey: Sendable {
     }
 
     let archive: Archive
+    /// Gaps count within the setting.
     let retentionMilliseconds: Int64
+    /// Only older objects are deleted. It is longer than the setting for a day after that was shortened.
+    let heldMilliseconds: Int64
     /// The logical time.
     let time: Int64
     /// That of the new inventory.
@@ -22,8 +25,8 @@ package struct Survey: Sendable {
         var (inventory, faults) = (Inventory(), [ArchiveError]())
         inventory.survey = (time, try inventory.listLog(of: archive, nextHorizon: horizon))
         try inventory.listRest(of: archive, faults: &faults)
-        let (catalog, oldest) = (inventory.catalog(), ages.horizon(of: retentionMilliseconds))
-        var gaps = catalog.gaps.filter { $0.upperBound > oldest ?? 0 }
+        let (catalog, oldest) = (inventory.catalog(), ages.horizon(of: heldMilliseconds))
+        var gaps = catalog.gaps.filter { $0.upperBound > ages.horizon(of: retentionMilliseconds) ?? 0 }
         // A lifecycle rule that is too short leaves no hole, but takes the oldest times.
         if let needed = ages.oldestTime(within: retentionMilliseconds), let start = catalog.windows.first?.lowerBound,
             needed < start

@@ -43,6 +43,12 @@ struct Auditor {
             && last?.report.isProvisional ?? (running.contains(.audit) && now - auditTime > Self.staleMilliseconds)
     }
 
+    /// The milliseconds for which objects are kept; 0 for no limit.
+    func retention(under settings: ArchiveSettings) -> Int64 {
+        let setting = settings.retentionMilliseconds
+        return last?.report.retention?.applied(to: setting) ?? setting
+    }
+
     /// The next audits may have better news.
     mutating func hurry(at now: Int64) { (changedAt, auditTime) = (now, min(auditTime, now)) }
 
@@ -77,7 +83,10 @@ struct Auditor {
         at now: ArchiveInstant
     ) -> StoreJob? {
         guard let inventory = cache?.inventory, let report = last?.report, surveyed == nil else { return nil }
-        let pause = min(max(30_000, pause(after: inventory.survey.objectCount)), Self.shortened(3_600_000, settings))
+        let pause = min(
+            max(30_000, pause(after: inventory.survey.objectCount)),
+            Self.shortened(3_600_000, for: retention(under: settings))
+        )
         guard surveyTime.map({ now.steady - $0 }) ?? ages.age(of: inventory.survey.time, at: now) >= pause else {
             return nil
         }
@@ -86,6 +95,7 @@ struct Auditor {
             Survey(
                 archive: archive,
                 retentionMilliseconds: settings.retentionMilliseconds,
+                heldMilliseconds: retention(under: settings),
                 time: now.logical,
                 horizon: inventory.horizon,
                 ages: report.ages
@@ -102,7 +112,7 @@ struct Auditor {
         at now: ArchiveInstant
     ) -> AuditReport? {
         guard running.remove(lane) != nil else { return nil }
-        let period = Self.shortened(10_000, facts.settings)
+        let period = Self.shortened(10_000, for: facts.settings.retentionMilliseconds)
         if lane == .survey { surveyTime = now.steady } else { auditTime = now.steady + period }
         switch outcome {
         case .surveyed(let result): (surveyed, surveyFailure) = (result, result.failure)
@@ -164,7 +174,7 @@ struct Auditor {
     }
 
     /// A short retention needs shorter periods.
-    private static func shortened(_ period: Int64, _ settings: ArchiveSettings) -> Int64 {
-        settings.retentionMilliseconds == 0 ? period : min(period, max(1000, settings.retentionMilliseconds / 4))
+    private static func shortened(_ period: Int64, for retention: Int64) -> Int64 {
+        retention == 0 ? period : min(period, max(1000, retention / 4))
     }
 }

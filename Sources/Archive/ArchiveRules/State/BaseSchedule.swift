@@ -4,7 +4,6 @@
 // restore, and let old objects be deleted.
 
 internal import ApusArchive
-internal import ApusConfiguration
 
 struct BaseSchedule {
     private static let leastLogByteCount: Int64 = 64 << 20
@@ -18,12 +17,11 @@ struct BaseSchedule {
     private var retry = (time: Int64(0), failureCount: 0)
 
     /// - Parameter waitingCount: the bases in the spool, each of which may take as much disk as the data.
-    func isDue(_ now: LogPosition, waitingCount: Int, _ settings: ArchiveSettings) -> Bool {
+    func isDue(_ now: LogPosition, waitingCount: Int, retention: Int64) -> Bool {
         guard now.time >= retry.time, now.time > gapTime else { return false }
         guard let (last, byteCount) = last, last.timeline == now.timeline, last.time > gapTime else {
             return waitingCount < 2
         }
-        let retention = settings.retentionMilliseconds
         let period = retention == 0 ? Self.longestMilliseconds : min(Self.longestMilliseconds, max(retention / 2, 1000))
         return waitingCount == 0
             && (now.offset - last.offset > max(Int64(byteCount), Self.leastLogByteCount)
