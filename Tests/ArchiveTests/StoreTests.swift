@@ -20,6 +20,29 @@ import Testing
         for _ in 0..<300 { #expect(ProfileFile(random.damage(Array(text.utf8))).sections.count <= 3) }
     }
 
+    @Test(arguments: ["[default]\n", "", "[other]\naws_session_token=x\n[default]\n"])
+    func `take repeated credentials as a whole`(between: String) {
+        let old = "[default]\nregion=r\naws_access_key_id=a\naws_secret_access_key=b\naws_session_token=t\n"
+        let text = old + between + "aws_access_key_id=c\naws_secret_access_key=d\n"
+        #expect(
+            ProfileFile(Array(text.utf8)).sections["default"]
+                == ["region": "r", "aws_access_key_id": "c", "aws_secret_access_key": "d"]
+        )
+    }
+
+    /// The names are those of the endpoint rules in the SDKs of AWS.
+    @Test(arguments: [
+        ("s3", "us-east-2", "s3-fips"), ("sts", "us-east-2", "sts-fips"), ("s3", "us-gov-west-1", "s3-fips"),
+        ("sts", "us-gov-west-1", "sts"),
+    ])
+    func `know the endpoints for FIPS`(service: String, region: String, label: String) throws {
+        let path = "/tmp/apus-test-profile-\(UInt64.random(in: 0 ... .max))"
+        try Files.replace(path, with: Array("use_fips_endpoint = True\n".utf8))
+        defer { unsafe unlink(path) }
+        let endpoint = Endpoint(ofAWS: service, region: region, usesFIPS: try AWSProfile(ownFile: path).usesFIPS)
+        #expect(endpoint.host == "\(label).\(region).amazonaws.com")
+    }
+
     @Test func `survive damaged responses`() throws {
         let head = Array("HTTP/1.1 403\r\nDate: Fri, 15 Jan 2027 08:00:00 GMT\r\nX-Amz-Bucket-Region: r\r\n".utf8)
         let body = Array("<Error><Code>A</Code><Message>b\r\nc</Message></Error>".utf8)

@@ -102,6 +102,17 @@ def test_a_denied_object_is_missing_only_if_the_list_lacks_it(start, store, arch
     assert "GET of shop/archive" in complaint(archive)
 
 
+@pytest.mark.parametrize("code", ["kms:KeyNotFound", "NotFound", ""])
+def test_only_a_list_tells_what_another_404_means(start, store, archive, code):
+    """MinIO answers `kms:KeyNotFound` with this status if it cannot decrypt an object."""
+    answer = refusal(404, code)
+    store.rule = lambda request: answer if request.kind == "GET" and request.key not in store.objects else None
+    round_trip(start, archive).stop()
+    store.rule = lambda request: answer if request.kind == "GET" else None
+
+    assert f"has failed: 404 {code}".strip() in complaint(archive)
+
+
 def test_uploads_ask_for_encryption(start, store, archive):
     def policy(request):
         asked = [request.headers["x-amz-server-side-encryption" + end] for end in ("", "-aws-kms-key-id")]

@@ -40,6 +40,7 @@ struct AWSProfile {
     var region: String? { environment("AWS_REGION") ?? environment("AWS_DEFAULT_REGION") ?? self["region"] }
     var authoritiesFile: String? { environment("AWS_CA_BUNDLE") ?? path("ca_bundle") ?? environment("SSL_CERT_FILE") }
     var addressingStyle: String? { self["s3.addressing_style"] }
+    var usesFIPS: Bool { (environment("AWS_USE_FIPS_ENDPOINT") ?? self["use_fips_endpoint"])?.lowercased() == "true" }
 
     /// Returns nil for the endpoint of AWS.
     func endpoint(of service: String) throws -> Endpoint? {

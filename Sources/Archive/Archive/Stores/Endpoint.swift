@@ -28,9 +28,12 @@ struct Endpoint: CustomStringConvertible, Hashable {
         path = parts.dropFirst(2).map { "/" + HTTPRequest.encoded($0, keeping: "%") }.joined()
     }
 
-    init(ofAWS service: String, region: String) {
+    /// The usual STS of GovCloud has FIPS.
+    init(ofAWS service: String, region: String, usesFIPS: Bool = false) {
+        let suffix = usesFIPS && !(service == "sts" && region.hasPrefix("us-gov-")) ? "-fips" : ""
         scheme = "https"
-        host = "\(service).\(region).\(Self.domains.first { region.hasPrefix($0.key) }?.value ?? "amazonaws.com")"
+        host =
+            "\(service)\(suffix).\(region).\(Self.domains.first { region.hasPrefix($0.key) }?.value ?? "amazonaws.com")"
     }
 
     var description: String { "\(scheme)://\(host)\(path)" }

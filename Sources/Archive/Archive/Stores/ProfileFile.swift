@@ -8,14 +8,21 @@ struct ProfileFile {
     /// `s3.endpoint_url`. Empty values are left out.
     private(set) var sections: [String: [String: String]] = [:]
 
+    /// These belong together, so a later set replaces all parts of an earlier one.
+    private static let credentialKeys = [
+        "aws_access_key_id", "aws_secret_access_key", "aws_session_token", "aws_security_token",
+    ]
+
     init(_ bytes: [UInt8]) {
         var section = ""
+        // The parts of the present set of credentials.
+        var parts: Set<String> = []
         var parent: (key: String, depth: Int)?
         for line in SavedText.lines(of: bytes, hasQuotes: false).map(\.text) {
             let (text, depth) = (Self.withoutComment(line), line.prefix(while: \.isWhitespace).count)
             if text.hasPrefix("[") {
                 let words = text.dropFirst().prefix { $0 != "]" }.split { $0.isWhitespace || "\"'".contains($0) }
-                (section, parent) = (words.joined(separator: " "), nil)
+                (section, parent, parts) = (words.joined(separator: " "), nil, [])
                 sections[section] = sections[section] ?? [:]
                 continue
             }
@@ -26,6 +33,11 @@ struct ProfileFile {
             if let outer = parent, depth > outer.depth {
                 sections[section, default: [:]]["\(outer.key).\(key)"] = value.isEmpty ? nil : value
             } else {
+                if Self.credentialKeys.contains(key) {
+                    if key == Self.credentialKeys[0], parts.contains(key) { parts = [] }
+                    if parts.isEmpty { for part in Self.credentialKeys { sections[section]?[part] = nil } }
+                    parts.insert(key)
+                }
                 sections[section, default: [:]][key] = value.isEmpty ? nil : value
                 parent = value.isEmpty ? (key, depth) : nil
             }

@@ -32,7 +32,7 @@ struct S3Bucket: Sendable {
             throw ArchiveError("The region is invalid. It looks like eu-west-1.")
         }
         let custom = try settings.endpoint.isEmpty ? profile.endpoint(of: "s3") : Endpoint(settings.endpoint)
-        let service = custom ?? Endpoint(ofAWS: "s3", region: region)
+        let service = custom ?? Endpoint(ofAWS: "s3", region: region, usesFIPS: profile.usesFIPS)
         // No certificate of AWS covers a host name with a further dot.
         let isUsual = custom == nil && !name.contains(".") && profile.addressingStyle != "path"
         if service.hasPlaceholder || isUsual || profile.addressingStyle == "virtual" && !service.isNumeric {
@@ -114,7 +114,8 @@ struct S3Bucket: Sendable {
         switch try profile.source() {
         case .keys(let keys): return (keys, nil)
         case .webIdentity(let identity):
-            let service = try profile.endpoint(of: "sts") ?? Endpoint(ofAWS: "sts", region: region)
+            let service =
+                try profile.endpoint(of: "sts") ?? Endpoint(ofAWS: "sts", region: region, usesFIPS: profile.usesFIPS)
             return (try identity.keys(from: service, client), identity)
         }
     }

@@ -41,13 +41,7 @@ struct S3Store: ObjectStore {
     func get(_ name: String) throws -> Blob? {
         let response = try bucket.send("GET", key: prefix + name)
         if response.isSuccess { return response.body }
-        if isMissing(response) { return nil }
-        // Ceph denies access to a missing object if the right to list is bound to a prefix.
-        if response.code == "AccessDenied", let page = try? page(startingWith: name, ["max-keys": "1"]),
-            page.names.first.map({ $0 != name }) ?? (page.next == nil)
-        {
-            return nil
-        }
+        if isMissing(name, response) { return nil }
         throw failure("GET", name, response)
     }
 
@@ -66,7 +60,10 @@ struct S3Store: ObjectStore {
 
     func remove(_ name: String) throws {
         let response = try bucket.send("DELETE", key: prefix + name)
-        guard response.isSuccess || isMissing(response) || response.mentions(Self.lockRefusals) else {
+        guard
+            response.isSuccess || response.status == 404 && isMissing(name, response)
+                || response.mentions(Self.lockRefusals)
+        else {
             throw failure("DELETE", name, response)
         }
     }
@@ -99,8 +96,14 @@ struct S3Store: ObjectStore {
         return (names.map { String(decoding: $0, as: UTF8.self) }, isTruncated ? next : nil)
     }
 
-    private func isMissing(_ response: HTTPResponse) -> Bool {
-        response.status == 404 && response.code != "NoSuchBucket"
+    /// Only NoSuchKey proves it, and a list decides other cases. MinIO answers 404 for an object whose KMS key is gone.
+    /// Ceph denies access to a missing object if the right to list is bound to a prefix.
+    private func isMissing(_ name: String, _ response: HTTPResponse) -> Bool {
+        if response.status == 404, response.code == "NoSuchKey" { return true }
+        guard response.status == 404 || response.code == "AccessDenied",
+            let page = try? page(startingWith: name, ["max-keys": "1"])
+        else { return false }
+        return page.names.first.map { $0 != name } ?? (page.next == nil)
     }
 
     private func failure(_ action: String, _ name: String, _ response: HTTPResponse) -> ArchiveError {
