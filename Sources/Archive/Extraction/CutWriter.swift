@@ -153,15 +153,11 @@ struct CutWriter {
     private func noteSettings(in table: SharedTable) {
         let pairs = table.values(of: .setting).filter {
             ![RecoveryJournal.directive, StandbySettings.sourceDirective].contains($0.0.text)
-        }.compactMap {
-            name,
-            value in
-            value.map { "\(name.text) \(quoted($0).text)" }
-        }
+        }.compactMap { name, value in value.map { [name.text, $0.text] } }.sorted { $0[0] < $1[0] }
         guard !pairs.isEmpty else { return }
         reporter.note(
             "A restore changes no setting. A new cluster gets the shared settings of this time with: "
-                + "CLUSTER EVERYWHERE CONFIG SET \(pairs.sorted().joined(separator: " "))"
+                + "`apus cluster call -- CONFIG SET \(pairs.joined().map(shellWord).joined(separator: " "))`"
         )
     }
 

@@ -15,18 +15,16 @@ public struct ArchiveSettings: Equatable, Sendable {
     /// The spool asks for it after each write of the log, so it is not parsed then.
     public private(set) var intervalMilliseconds: Int64 = 5000
     package var interval = "5" { didSet { intervalMilliseconds = Self.milliseconds(interval) ?? 0 } }
-    var retention = "7d"
+    var retention = "7d" { didSet { retentionMilliseconds = Self.milliseconds(retention) ?? 0 } }
+    public private(set) var retentionMilliseconds: Int64 = 7 * 86_400_000
 
     public init() {}
 
-    public var retentionMilliseconds: Int64 { Self.milliseconds(retention) ?? 0 }
-
-    /// Reads a number of seconds, or a number with the unit `ms`, `s`, `m`, `h` or `d`.
+    /// Reads a number of seconds, or a duration with units. `M` means minutes, as it does in version 1.3.
     package static func milliseconds(_ text: String) -> Int64? {
-        let units: [String: Int64] = ["ms": 1, "": 1000, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000]
-        let digits = text.prefix(while: \.isNumber)
-        guard let count = UInt32(digits), let unit = units[text[digits.endIndex...].lowercased()] else { return nil }
-        return Int64(count) * unit
+        let count = TimeUnit.milliseconds.count(in: text.allSatisfy(\.isNumber) ? text + "s" : text.lowercased())
+        // The bound leaves room for sums with times.
+        return count.flatMap { $0 < 1 << 59 ? Int64($0) : nil }
     }
 }
 
@@ -120,7 +118,7 @@ extension Directive {
             }
         )
         .meaning(
-            "How far back the archive must reach, in seconds or with a unit such as `36h`. With 0, nothing is deleted."
+            "How far back the archive must reach, in seconds or with a unit such as `36h`. With 0, nothing is deleted. A shorter value applies after a day."
         ),
         Directive(
             "archive-spool-dir",

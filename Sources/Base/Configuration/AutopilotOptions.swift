@@ -24,9 +24,9 @@ extension Directive {
             .meaning("The number of nodes that must have met before the autopilot first forms a cluster."),
         Directive("cluster-autopilot-replicas", \.autopilot.replicaCount, .integer(0...100))
             .meaning("The number of replicas that the autopilot gives each primary."),
-        Directive("cluster-autopilot-replace-after", \.autopilot.replacementSeconds, .integer(0...Int(Int32.max)))
+        Directive("cluster-autopilot-replace-after", \.autopilot.replacementSeconds, .time(in: .seconds))
             .meaning("The seconds for which a node is dead before the autopilot replaces and forgets it."),
-        Directive("cluster-autopilot-balance-after", \.autopilot.balancingSeconds, .integer(0...Int(Int32.max)))
+        Directive("cluster-autopilot-balance-after", \.autopilot.balancingSeconds, .time(in: .seconds))
             .meaning("The seconds for which shards are uneven before the autopilot moves slots; 0 means never."),
         Directive("cluster-autopilot-replace-sick", \.autopilot.replacesSickPrimaries, .boolean)
             .meaning("Lets a fit replica replace a primary whose disk is full or hung, or whose process often stalls."),

@@ -20,7 +20,7 @@ extension Directive {
     static let coldValues: [Directive] = [
         Directive("value-compression", \.cold.compresses, .boolean)
             .meaning("Whether values that are rarely used are compressed in memory."),
-        Directive("cold-after", \.cold.idleSeconds, .integer(0...10_000_000))
+        Directive("cold-after", \.cold.idleSeconds, .time(in: .seconds, 0...10_000_000))
             .meaning(
                 "The seconds without a use after which a value is compressed. Near `maxmemory`, it happens sooner."
             ),
@@ -32,8 +32,13 @@ extension Directive {
             .meaning("The most bytes that this node keeps in `tier-dir`. With 0, it is ten times `maxmemory`."),
         Directive("debug-cold-values", \.cold.freezesAtOnce, .boolean, [.hidden, .protected])
             .meaning("For tests: makes each value cold after each command."),
-        Directive("debug-tier-delay", \.cold.diskDelayMilliseconds, .integer(0...60_000), [.hidden, .protected])
-            .meaning("For tests: the milliseconds by which each read and write in `tier-dir` is delayed."),
+        Directive(
+            "debug-tier-delay",
+            \.cold.diskDelayMilliseconds,
+            .time(in: .milliseconds, 0...60_000),
+            [.hidden, .protected]
+        )
+        .meaning("For tests: the milliseconds by which each read and write in `tier-dir` is delayed."),
         Directive("debug-tier-read-errors", \.cold.failsReads, .boolean, [.hidden, .protected])
             .meaning("For tests: lets each read in `tier-dir` fail."),
     ]

@@ -1,5 +1,7 @@
 // Loads the configuration at start: the lines of a file, of its included files, and of the command line.
 
+internal import ApusProtocol
+
 /// The functions that loading needs from its caller, since this target cannot read files and does not know the
 /// commands.
 public struct LoadingEnvironment {
@@ -86,7 +88,12 @@ private struct Loader {
             }
             if name == "user", let user = arguments.first { noteOrigin(ofUser: user, replaces: isGenerated) }
             if name == "role", let role = arguments.first { noteOrigin(ofRole: role, replaces: isGenerated) }
+            let protected = configuration.protectedDatabases.ranges + configuration.replacedProtection.ranges
             do throws(Refusal) { try apply(name, arguments) } catch let refusal { throw error(refusal.reason) }
+            // An empty list and a line of CONFIG REWRITE replace the earlier lines on purpose.
+            if name == "noeviction-databases", !isGenerated, !configuration.protectedDatabases.isEmpty {
+                configuration.replacedProtection = DatabaseRanges(protected)
+            }
             if let doubt = Self.doubt(about: line, name, arguments) {
                 doubts.append("Check \(origin.place(ofLine: number)) ('\(name)'). \(doubt)")
             }

@@ -71,7 +71,9 @@ public struct Configuration: Sendable {
     public var clientOutputBufferLimits = OutputBufferLimits()
     public var maxMemory = 0
     public var maxMemoryPolicy = MaxMemoryPolicy.noEviction
-    public var protectedDatabases = DatabaseRanges()
+    public var protectedDatabases = DatabaseRanges() { didSet { replacedProtection = DatabaseRanges() } }
+    /// The databases of earlier lines of `noeviction-databases`, which the last line has replaced.
+    var replacedProtection = DatabaseRanges()
     public var cacheDatabases = DatabaseRanges()
     public var databaseLimits = DatabaseLimits()
     public var maxMemorySamples = 5

@@ -16,7 +16,7 @@ extension Directive {
         Directive(
             "cluster-node-timeout",
             \.clusterNodeTimeoutMilliseconds,
-            .integer(0...Int.max, stored: Longest.milliseconds)
+            .time(in: .milliseconds, 0...Int.max, stored: Longest.milliseconds)
         )
         .meaning("The milliseconds of silence after which a node is suspected to have failed."),
         Directive("cluster-port", \.clusterPort, .integer(ports), .immutable)
@@ -39,7 +39,7 @@ extension Directive {
             .meaning(
                 "The unsent bytes at which the link to a node that has stopped reading is closed; 0 means 256 MB."
             ),
-        Directive("cluster-blacklist-ttl", \.clusterBlacklistSeconds, .integer(0...Int(UInt32.max)))
+        Directive("cluster-blacklist-ttl", \.clusterBlacklistSeconds, .time(in: .seconds, 0...Int(UInt32.max)))
             .meaning("The seconds for which gossip cannot bring back a node after CLUSTER FORGET."),
         Directive("cluster-slot-stats-enabled", \.areSlotStatisticsOn, .boolean)
             .meaning("Counts CPU time and traffic for each slot, which CLUSTER SLOT-STATS shows."),
@@ -84,7 +84,7 @@ extension Directive {
         Directive(
             "cluster-manual-failover-timeout",
             \.clusterManualFailoverTimeoutMilliseconds,
-            .integer(1...int32.upperBound)
+            .time(in: .milliseconds, 1...int32.upperBound)
         )
         .meaning("The milliseconds after which CLUSTER FAILOVER gives up."),
         Directive("cluster-allow-replica-migration", \.clusterAllowsReplicaMigration, .boolean)
@@ -115,7 +115,7 @@ extension Directive {
         Directive(
             "cluster-slot-migration-write-pause-timeout",
             \.migrationTasks.pauseMilliseconds,
-            .integer(0...Int.max, stored: Longest.milliseconds)
+            .time(in: .milliseconds, 0...Int.max, stored: Longest.milliseconds)
         )
         .meaning(
             "The milliseconds for which a migration to or from Redis pauses writes at most. Set it on both nodes."
@@ -123,7 +123,7 @@ extension Directive {
         Directive(
             "cluster-slot-migration-sync-buffer-drain-timeout",
             \.migrationTasks.catchUpMilliseconds,
-            .integer(0...Int.max, stored: Longest.milliseconds),
+            .time(in: .milliseconds, 0...Int.max, stored: Longest.milliseconds),
             .hidden
         )
         .meaning("The milliseconds in which the target must catch up, in a migration to or from Redis."),
@@ -139,7 +139,7 @@ extension Directive {
         Directive(
             "cluster-ping-interval",
             \.clusterPingIntervalMilliseconds,
-            .integer(0...Int.max, stored: Longest.milliseconds),
+            .time(in: .milliseconds, 0...Int.max, stored: Longest.milliseconds),
             .hidden
         )
         .meaning("The milliseconds of silence after which a node is pinged; 0 means 3/8 of the node timeout."),

@@ -11,14 +11,14 @@ extension Directive {
         Directive(
             "key-load-delay",
             \.loadDelayMicroseconds,
-            .integer(-1 - int32.upperBound...int32.upperBound),
+            .time(in: .microseconds, -1 - int32.upperBound...int32.upperBound),
             .hidden
         )
         .meaning("The microseconds of pause after each loaded key, for tests."),
         Directive(
             "rdb-key-save-delay",
             \.saveDelayMicroseconds,
-            .integer(-1 - int32.upperBound...int32.upperBound),
+            .time(in: .microseconds, -1 - int32.upperBound...int32.upperBound),
             .hidden
         )
         .meaning("The microseconds of pause after each saved key, for tests."),

@@ -6,7 +6,7 @@ private let int32 = 0...Int(Int32.max)
 extension Directive {
     static let ofNewestServers: [Directive] = [
         .ignored("backupdirname", .fileName(of: "backupdirname", as: "dirname"), "backupdir", .immutable),
-        .ignored("backup-sealed-ttl", .integer(0...Int.max), 0),
+        .ignored("backup-sealed-ttl", .time(in: .seconds, 0...Int.max), 0),
         .ignored("bgsave-default-method", .word("fork", "forkless"), "fork"),
         .ignored("bitmap-default-roaring", .boolean, false),
         .ignored("cluster-replica-priority", .integer(0...Int(UInt32.max)), 0),
@@ -17,10 +17,10 @@ extension Directive {
         .ignored("hash-rdb-load-max-template-entries", .integer(0...Int.max), 0),
         .ignored("hash-rdb-load-min-template-entries", .integer(0...Int.max), 0),
         .ignored("hash-rdb-load-template-disassembly-threshold", .integer(0...Int.max), 0),
-        .ignored("priority-preemptive-poll-interval-us", .integer(int32), 2000),
+        .ignored("priority-preemptive-poll-interval-us", .time(in: .microseconds), 2000),
         .ignored("repl-compression", .compressionOfReplication, "no"),
         .ignored("repl-compression-io-thread", .boolean, false, .immutable),
-        .ignored("repl-compression-max-latency", .integer(int32), 100),
+        .ignored("repl-compression-max-latency", .time(in: .milliseconds), 100),
         .ignored("repl-throttling-enabled", .boolean, false),
         .onlyEmpty("preload-file", .immutable),
         .onlyEmpty("tls-expected-peer-name"),

@@ -36,20 +36,29 @@ extension Directive {
         .meaning("Lets a replica answer reads while it has no link to its primary."),
         Directive("replica-write-quorum", \.configuredWriteQuorum, .integer(int32))
             .meaning("The number of replicas that must have a write before the client gets its reply."),
-        Directive("replica-write-quorum-timeout", \.replicaWriteQuorumMilliseconds, .integer(1...int32.upperBound))
-            .meaning("The milliseconds for which a reply waits for the write quorum."),
+        Directive(
+            "replica-write-quorum-timeout",
+            \.replicaWriteQuorumMilliseconds,
+            .time(in: .milliseconds, 1...int32.upperBound)
+        )
+        .meaning("The milliseconds for which a reply waits for the write quorum."),
         Directive("min-replicas-to-write", \.minReplicasToWrite, .integer(int32), aliases: ["min-slaves-to-write"])
             .meaning("Refuses writes while fewer replicas than this are connected and current."),
-        Directive("min-replicas-max-lag", \.minReplicasMaxLagSeconds, .integer(int32), aliases: ["min-slaves-max-lag"])
-            .meaning("The seconds of silence after which a replica does not count for `min-replicas-to-write`."),
+        Directive(
+            "min-replicas-max-lag",
+            \.minReplicasMaxLagSeconds,
+            .time(in: .seconds),
+            aliases: ["min-slaves-max-lag"]
+        )
+        .meaning("The seconds of silence after which a replica does not count for `min-replicas-to-write`."),
         Directive(
             "repl-ping-replica-period",
             \.replicaPingSeconds,
-            .integer(1...int32.upperBound),
+            .time(in: .seconds, 1...int32.upperBound),
             aliases: ["repl-ping-slave-period"]
         )
         .meaning("The seconds between the pings of a primary to its replicas."),
-        Directive("repl-timeout", \.replicationTimeoutSeconds, .integer(1...int32.upperBound))
+        Directive("repl-timeout", \.replicationTimeoutSeconds, .time(in: .seconds, 1...int32.upperBound))
             .meaning("The seconds of silence after which a replication link is closed."),
         Directive("repl-disable-tcp-nodelay", \.delaysReplicationPackets, .boolean)
             .meaning("Lets the kernel gather the changes for replicas into fewer packets, which delays them."),
@@ -57,7 +66,7 @@ extension Directive {
             .meaning("Connects to the primary with Multipath TCP."),
         Directive("repl-diskless-sync", \.isReplicationDiskless, .boolean)
             .meaning("Sends a snapshot to replicas without writing it to a file first."),
-        Directive("repl-diskless-sync-delay", \.disklessDelaySeconds, .integer(int32))
+        Directive("repl-diskless-sync-delay", \.disklessDelaySeconds, .time(in: .seconds))
             .meaning("The seconds for which a primary waits for more replicas before it begins a snapshot."),
         Directive("repl-diskless-sync-max-replicas", \.disklessReplicaLimit, .integer(int32))
             .meaning("The number of waiting replicas with which a snapshot begins at once; 0 means no such number."),
@@ -66,7 +75,7 @@ extension Directive {
         // Redis keeps a backlog of at least 16 KiB.
         Directive("repl-backlog-size", \.backlogByteCount, .memory(1...Int.max, stored: { max($0, 16 << 10) }))
             .meaning("The recent changes that are kept, so that a replica can reconnect without a new snapshot."),
-        Directive("repl-backlog-ttl", \.backlogLifetimeSeconds, .integer(int32))
+        Directive("repl-backlog-ttl", \.backlogLifetimeSeconds, .time(in: .seconds))
             .meaning("The seconds without replicas after which the backlog is freed; 0 means never."),
         .ignored("dual-channel-replication-enabled", .boolean, false),
         Directive("propagation-error-behavior", \.propagationErrorBehavior, .choice)

@@ -15,9 +15,9 @@ extension Directive {
             .meaning("The TCP port for clients; 0 turns it off."),
         Directive("tcp-backlog", \.tcpBacklog, .integer(int32), .immutable)
             .meaning("The number of connections that the kernel queues until the server accepts them."),
-        Directive("tcp-keepalive", \.tcpKeepAliveSeconds, .integer(int32))
+        Directive("tcp-keepalive", \.tcpKeepAliveSeconds, .time(in: .seconds))
             .meaning("The seconds of silence after which the kernel probes a connection; 0 means never."),
-        Directive("timeout", \.timeoutSeconds, .integer(int32))
+        Directive("timeout", \.timeoutSeconds, .time(in: .seconds))
             .meaning("The seconds after which an idle client is disconnected; 0 means never."),
         Directive("unixsocket", \.unixSocket, .text(), .immutable)
             .meaning("The path of a Unix socket to listen on."),
@@ -68,7 +68,7 @@ extension Directive {
             .meaning("The options of the shutdown after SIGINT: default, save, nosave, now, force, safe or failover."),
         Directive("shutdown-on-sigterm", \.shutdownOnSIGTERM, .shutdownOptions)
             .meaning("The options of the shutdown after SIGTERM: default, save, nosave, now, force, safe or failover."),
-        Directive("shutdown-timeout", \.shutdownTimeoutSeconds, .integer(int32))
+        Directive("shutdown-timeout", \.shutdownTimeoutSeconds, .time(in: .seconds))
             .meaning("The seconds for which a shutdown waits for replicas that lag behind."),
         Directive("hz", \.hz, .integer(int32, stored: { min(max($0, 1), 500) }))
             .meaning(
@@ -78,7 +78,7 @@ extension Directive {
             .meaning("The number of workers, each of which reads, runs and answers the commands of its clients."),
         Directive("supervised", \.supervision, .choice, .immutable)
             .meaning("The service manager that is told when the server is ready."),
-        .ignored("wakeup-gathering-usec", .integer(0...1000), 30, .hidden),
+        .ignored("wakeup-gathering-usec", .time(in: .microseconds, 0...1000), 30, .hidden),
         .ignored("dynamic-hz", .boolean, true),
         .ignored("io-threads-do-reads", .boolean, false, .immutable),
         .ignored("prefetch-batch-max-size", .integer(0...128), 16),
@@ -173,7 +173,7 @@ extension Directive {
         Directive(
             "busy-reply-threshold",
             \.busyReplyThresholdMilliseconds,
-            .integer(0...Int.max),
+            .time(in: .milliseconds, 0...Int.max),
             aliases: ["lua-time-limit"]
         )
         .meaning("The milliseconds after which a script can be killed, and waiting clients get the error BUSY."),
@@ -195,7 +195,7 @@ extension Directive {
             .meaning("Resizes hash tables in the background, too, so that memory is freed sooner."),
         Directive("lfu-log-factor", \.lfuLogFactor, .integer(int32))
             .meaning("How slowly the access counter of a key grows under an LFU policy."),
-        Directive("lfu-decay-time", \.lfuDecayMinutes, .integer(int32))
+        Directive("lfu-decay-time", \.lfuDecayMinutes, .time(in: .minutes))
             .meaning("The minutes after which the access counter of an unused key falls by one; 0 means never."),
         Directive("notify-keyspace-events", \.keyspaceEvents, .keyspaceEvents)
             .meaning("The classes of changes that are published as keyspace events, as letters such as `KEA`."),
@@ -236,7 +236,7 @@ extension Directive {
             .meaning("The greatest size of a node of a stream; 0 means no limit."),
         Directive("stream-node-max-entries", \.streamNodeMaxEntries, .integer(0...Int.max))
             .meaning("The greatest number of entries in a node of a stream; 0 means no limit."),
-        Directive("stream-idmp-duration", \.streamIdmpDurationSeconds, .integer(1...86_400))
+        Directive("stream-idmp-duration", \.streamIdmpDurationSeconds, .time(in: .seconds, 1...86_400))
             .meaning("The seconds for which a stream remembers the ids of an idempotent producer."),
         Directive("stream-idmp-maxsize", \.streamIdmpMaxSize, .integer(1...10_000))
             .meaning("The number of ids that a stream remembers for each idempotent producer."),
@@ -272,7 +272,7 @@ extension Directive {
             .meaning("The least effort of defragmentation, in percent of a worker's time."),
         Directive("active-defrag-cycle-max", \.defragmentationCycleMax, .integer(1...99))
             .meaning("The greatest effort of defragmentation, in percent of a worker's time."),
-        Directive("active-defrag-cycle-us", \.defragmentationCycleMicroseconds, .integer(0...100_000))
+        Directive("active-defrag-cycle-us", \.defragmentationCycleMicroseconds, .time(in: .microseconds, 0...100_000))
             .meaning("The microseconds for which one slice of defragmentation may delay clients."),
         .ignored("active-defrag-max-scan-fields", .integer(1...Int.max), 1000),
         Directive("import-mode", \.isImportModeOn, .boolean)
@@ -283,7 +283,7 @@ extension Directive {
         Directive(
             "slowlog-log-slower-than",
             \.slowlogLogSlowerThanMicroseconds,
-            .integer(-1...Int.max, stored: Longest.microseconds),
+            .time(in: .microseconds, -1...Int.max, stored: Longest.microseconds),
             aliases: ["commandlog-execution-slower-than"]
         )
         .meaning("The microseconds from which a command enters the slow log; -1 turns the log off."),
@@ -301,7 +301,7 @@ extension Directive {
         Directive(
             "latency-monitor-threshold",
             \.latencyMonitorThresholdMilliseconds,
-            .integer(0...Int.max, stored: Longest.milliseconds)
+            .time(in: .milliseconds, 0...Int.max, stored: Longest.milliseconds)
         )
         .meaning("The milliseconds from which LATENCY records an event; 0 turns it off."),
         Directive("latency-tracking", \.isLatencyTrackingOn, .boolean)
@@ -320,9 +320,9 @@ extension Directive {
             .meaning("The number of most used keys that HOTKEYS shows; 0 turns the sampling off."),
         Directive("hotkeys-sampling-percentage", \.hotKeySamplingPercent, .integer(1...100))
             .meaning("The percentage of accesses that are sampled for HOTKEYS."),
-        Directive("hotkeys-window-seconds", \.hotKeyWindowSeconds, .integer(1...300))
+        Directive("hotkeys-window-seconds", \.hotKeyWindowSeconds, .time(in: .seconds, 1...300))
             .meaning("The seconds over which HOTKEYS counts."),
-        Directive("watchdog-period", \.watchdogMilliseconds, .integer(int32), .hidden)
+        Directive("watchdog-period", \.watchdogMilliseconds, .time(in: .milliseconds), .hidden)
             .meaning("The milliseconds after which a stalled worker logs its stack; 0 means never."),
     ]
 

@@ -71,7 +71,8 @@ extension Kind where Value == [SavePoint] {
                 guard arguments.count.isMultiple(of: 2) else { throw Refusal("Invalid save parameters") }
                 var points = current
                 for index in stride(from: 0, to: arguments.count, by: 2) {
-                    guard let seconds = signedInteger(arguments[index]), seconds >= 1,
+                    let period = String(decoding: arguments[index], as: UTF8.self)
+                    guard let seconds = Int(period) ?? TimeUnit.seconds.count(in: period), seconds >= 1,
                         let changes = signedInteger(arguments[index + 1]), changes >= 0
                     else { throw Refusal("Invalid save parameters") }
                     points.append(SavePoint(seconds: seconds, changes: changes))

@@ -19,7 +19,7 @@ extension Directive {
     static let search: [Directive] = [
         Directive("search-default-dialect", \.search.dialect, .integer(SearchDirectives.dialects))
             .meaning("The dialect of a query without `DIALECT`."),
-        Directive("search-timeout", \.search.timeoutMilliseconds, .capped(SearchDirectives.timeouts))
+        Directive("search-timeout", \.search.timeoutMilliseconds, .time(in: .milliseconds, 0...Int.max, stored: cap))
             .meaning("The milliseconds after which a query without `TIMEOUT` fails; 0 for no limit."),
         Directive(
             "search-max-prefix-expansions",
@@ -39,3 +39,5 @@ extension Kind where Value == Int {
         .integer(range.lowerBound...Int.max) { min($0, range.upperBound) }
     }
 }
+
+@Sendable private func cap(_ number: Int) -> Int { min(number, SearchDirectives.timeouts.upperBound) }

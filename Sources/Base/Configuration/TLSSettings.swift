@@ -82,7 +82,7 @@ extension Directive {
             .meaning("Whether clients must show a certificate."),
         Directive("tls-auth-clients-user", \.tls.userField, .choice)
             .meaning("The field of a client's certificate that logs it in as the user of that name."),
-        Directive("tls-auto-reload-interval", \.tls.reloadSeconds, .integer(int32))
+        Directive("tls-auto-reload-interval", \.tls.reloadSeconds, .time(in: .seconds))
             .meaning("The seconds between checks for new certificate files; 0 means never."),
         Directive("tls-ca-cert-dir", \.tls.authorityFolder, .text(), .reloads)
             .meaning("A folder with the certificates of trusted authorities."),
@@ -124,7 +124,7 @@ extension Directive {
             .meaning("Lets clients resume a session, which makes reconnecting cheaper."),
         Directive("tls-session-cache-size", \.tls.sessionCacheCapacity, .integer(int32))
             .meaning("The number of sessions that are kept; 0 means no limit."),
-        Directive("tls-session-cache-timeout", \.tls.sessionSeconds, .integer(int32))
+        Directive("tls-session-cache-timeout", \.tls.sessionSeconds, .time(in: .seconds))
             .meaning("The seconds for which a session can be resumed."),
     ]
 }

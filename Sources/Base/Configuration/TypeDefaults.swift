@@ -41,7 +41,7 @@ extension Directive {
             .meaning("The most layers of any cuckoo filter."),
         Directive("ts-chunk-size-bytes", \.typeDefaults.seriesChunkByteCount, .integer(48...1 << 20) { $0 / 8 * 8 })
             .meaning("The size of the blocks in which a time series keeps its samples."),
-        Directive("ts-retention-policy", \.typeDefaults.seriesRetention, .integer(0...Int.max))
+        Directive("ts-retention-policy", \.typeDefaults.seriesRetention, .time(in: .milliseconds, 0...Int.max))
             .meaning("The milliseconds before its last sample for which a series keeps samples; 0 for ever."),
         Directive(
             "ts-duplicate-policy",
@@ -51,7 +51,7 @@ extension Directive {
         .meaning("The treatment of a sample whose time exists: block, first, last, min, max or sum."),
         Directive("ts-encoding", \.typeDefaults.seriesEncoding, .word("compressed", "uncompressed"))
             .meaning("Whether the samples of a series are compressed or uncompressed."),
-        Directive("ts-ignore-max-time-diff", \.typeDefaults.seriesIgnoredTime, .integer(0...Int.max))
+        Directive("ts-ignore-max-time-diff", \.typeDefaults.seriesIgnoredTime, .time(in: .milliseconds, 0...Int.max))
             .meaning(
                 "With the policy `last`, a sample is ignored if it is at most so many milliseconds after the last one."
             ),

@@ -36,6 +36,9 @@ extension Metric {
         series("apus_cluster_links_refused_total", .counter, help: "Bus links that lacked `cluster-secret`.") {
             $0.cluster?.statistics.refusedLinks
         }
+        series("apus_cluster_members_with_other_secret", help: "Members that have shown another `cluster-secret`.") {
+            $0.cluster?.membersWithOtherSecretCount
+        }
 
         family("apus_slot_migrations", by: ["direction", "state"], help: "Entries of CLUSTER GETSLOTMIGRATIONS.") {
             $0.migrationCounts

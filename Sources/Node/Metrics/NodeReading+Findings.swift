@@ -58,6 +58,8 @@ extension NodeReading {
                 takesWrites && standby?.failure != nil
             ),
             (.commentAsSecret, configuration.clusterSecretFileContent.mistakenComment != nil),
+            (.differentSecret, cluster?.membersWithOtherSecretCount ?? 0 > 0),
+            (.riskySetting, !configuration.risks.isEmpty),
             (.unfinishedRecovery, takesWrites && !configuration.recovery.isEmpty),
             // A standby copies its source again, or reports why it cannot.
             (.lostData, !conditions.standby.isOn && hasLostData(conditions.slotMap)),
@@ -82,6 +84,7 @@ extension NodeReading {
         return "cluster_findings:\(kinds.isEmpty ? "none" : kinds.joined(separator: ","))\r\n"
             + (port == 0 ? "" : "cluster_console_port:\(port)\r\n") + lines.joined()
             + (node.hasSharedConfigurationFile ? "cluster_shared_config_file:1\r\n" : "")
+            + configuration.risks.map(\.infoLine).joined()
     }
 
     /// Whether the certificate of any client can bypass the passwords, on a link that names another user.

@@ -158,10 +158,15 @@ enum ConfigCommands {
 
 extension Node {
     /// Changes directives and applies them to all partitions, which must be locked. The caller must notify the workers.
-    func changeConfiguration(_ pairs: [(name: [UInt8], value: [UInt8])], isLocal: Bool, by call: Call)
-        throws(ChangeError)
-    {
-        var changed: [Directive] = []
+    ///
+    /// - Parameter isShared: whether the change is a shared entry, which the node of its author has logged.
+    func changeConfiguration(
+        _ pairs: [(name: [UInt8], value: [UInt8])],
+        isLocal: Bool,
+        isShared: Bool = false,
+        by call: Call
+    ) throws(ChangeError) {
+        var (changed, risks) = ([Directive](), [String]())
         let isChanged = try configuration.withLock { (configuration) throws(ChangeError) in
             let password = configuration.requirePass
             let isChanged = try configuration.change(
@@ -169,13 +174,15 @@ extension Node {
                 allowsProtected: configuration.protectedConfigsPermission.allows(isLocal: isLocal)
             ) { (old, new, directives) throws(ApplyError) in
                 try hold(old, &new, directives)
-                changed = directives
+                (changed, risks) = (directives, new.warnings(after: old))
             }
             if case let new = configuration.requirePass, new != password { users.withLock { $0.require(new) } }
             return isChanged
         }
         guard isChanged else { return }
         let new = configuration.current
+        if !isShared { ChangeRecord(settings: pairs).write(by: call) }
+        for risk in risks { log.warning(risk) }
         warn(of: changed, in: new, call)
         apply(new, call.executor)
     }

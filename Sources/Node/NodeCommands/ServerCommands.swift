@@ -157,11 +157,15 @@ enum ServerCommands {
         if memory.used < 5 << 20 {
             return call.reply.verbatim("There is too little data here to judge by: less than 5 MB.\n")
         }
-        if memory.peak > memory.used * 3 / 2 {
+        // A process without data holds its code, its stacks and the first pages of the allocator.
+        let noise = 32 << 20
+        if memory.peak - memory.used > max(noise, memory.used / 2) {
             findings.append("The peak was \(human(memory.peak)), now \(human(memory.used)) are used: pages are kept.")
         }
-        if memory.resident > memory.used * 7 / 5 {
-            findings.append("The process holds \(human(memory.resident)) for \(human(memory.used)): fragmentation.")
+        if case let held = min(memory.resident, memory.allocatorResident),
+            held - memory.used > max(noise, memory.used * 2 / 5)
+        {
+            findings.append("The process holds \(human(held)) for \(human(memory.used)): fragmentation.")
         }
         if memory.active - memory.allocated > max(10 << 20, memory.allocated / 10) {
             let percent = (memory.active - memory.allocated) * 100 / memory.allocated

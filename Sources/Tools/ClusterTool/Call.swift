@@ -40,6 +40,7 @@ struct Call: ClusterCommand {
         let survey = try cluster.survey()
         let nodes = survey.nodes.filter { audience == .all || $0.isPrimary == (audience == .primaries) }
         if request.title == "CONFIG REWRITE" { try survey.requireOwnFiles(nodes) }
+        if request.title == "ACL SAVE" { try cluster.requireOwnACLFiles(nodes, in: survey) }
         if let doubt { terminal.note(doubt) }
         if consent.dryRun || doubt != nil || Self.destructive.contains(request.title) {
             guard try consent.ask(plan: ["Run \(request.title) on \(counted(nodes.count, "node"))."], terminal) else {

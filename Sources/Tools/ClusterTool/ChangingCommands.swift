@@ -69,7 +69,7 @@ struct Rebalance: ClusterCommand {
     @Argument(help: "Any node of the cluster, as with --node.") var address: Endpoint?
     @Option(name: .customLong("by"), help: .init("What is shared.", valueName: "measure")) var measure = SlotMeasure
         .slots
-    @Option(help: "How long the load is measured.") var seconds = 5
+    @Option(help: "How long the load is measured.", transform: wholeSeconds) var seconds = 5
     @Option(
         help: .init(
             "How far a shard may differ from the mean. (default: 0 for slots, 2 for memory, 5 for load)",

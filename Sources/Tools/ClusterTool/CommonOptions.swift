@@ -52,14 +52,14 @@ struct CommonOptions: ParsableArguments {
     @Option(help: .init("The name under which all nodes are called with TLS.", valueName: "host"))
     var sni: String?
 
-    @Option(help: .init("How long a node may take to answer.", valueName: "seconds"))
+    @Option(help: .init("How long a node may take to answer.", valueName: "seconds"), transform: wholeSeconds)
     var timeout = 30
 
     @Flag(help: "Print the result as JSON, and all else to the standard error.")
     var json = false
 
     func validate() throws {
-        guard (1...86400).contains(timeout) else { throw ValidationError("--timeout must be from 1 to 86400.") }
+        guard (1...86400).contains(timeout) else { throw ValidationError("--timeout must be from 1 to 86400 seconds.") }
     }
 
     /// - Parameters:

@@ -16,6 +16,9 @@ struct Send: ClusterCommand {
     func run(_ terminal: Terminal) throws {
         let (cluster, request) = (try options.entrance(), Request(command))
         if request.title == "CONFIG REWRITE" { try cluster.survey().requireOwnFiles([cluster.ask(cluster.entry)]) }
+        if request.title == "ACL SAVE", let survey = try? cluster.survey() {
+            try cluster.requireOwnACLFiles([cluster.ask(cluster.entry)], in: survey)
+        }
         let reply = try cluster.connection(to: cluster.entry).call(request)
         terminal.show(lines: reply.lines)
         try terminal.show(json: reply)

@@ -41,7 +41,8 @@ struct Top: ClusterCommand {
     }
 
     @Argument(help: "Any node of the cluster, as with --node.") var address: Endpoint?
-    @Option(help: .init("The time between two pictures.", valueName: "seconds")) var interval = 1.0
+    @Option(help: .init("The time between two pictures.", valueName: "seconds"), transform: fractionalSeconds)
+    var interval = 1.0
     @Option(help: .init("End after this many pictures.", valueName: "n")) var count: Int?
     @Option(help: .init("The length of each ranking.", valueName: "n")) var ranks = 5
     @OptionGroup(title: "Connection options") var options: CommonOptions

@@ -34,6 +34,10 @@ struct DirectiveReference {
             `CONFIG SET name value` changes a running server, except for the directives marked *start only*. `CONFIG REWRITE` stores
             the changes in the file. A size is a number of bytes, or has a unit: `1k` is 1000 and `1kb` is 1024, and so with `m` and `g`.
 
+            A duration is a number in the unit that its directive names, or has units of its own, as in `30s`, `1.5h` or `1h30m`. The units are
+            `us`, `ms`, `s`, `m` or `min`, `h`, `d` and `w`. Only the seconds of `client-output-buffer-limit` take no unit, as in Redis.
+            The log and `apus cluster check` name [values that are probably a mistake](operations.md#settings-that-are-probably-a-mistake).
+
             \((groups.map(\.title) + ["Other lines", "Without effect"]).map(Markdown.link).joined(separator: " · "))
             """
         let sections = groups.map {
@@ -72,7 +76,7 @@ struct DirectiveReference {
         let head = """
             ## A sample configuration of Apus. Start a server with: apus server /path/to/apus.conf
             ##
-            ## Each directive is shown with its default. Remove the # before a line to change it. Sizes may have a unit, as in 100mb.
+            ## Each directive is shown with its default. Remove the # before a line to change it. Sizes and durations may have a unit, as in 100mb or 30s.
             """
         let sections = groups.flatMap { title, directives in
             let shown = directives.filter { !$0.traits.contains(.hidden) }

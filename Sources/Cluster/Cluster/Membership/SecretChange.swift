@@ -6,8 +6,19 @@
 struct SecretChange: Sendable {
     /// Whether a member has shown the present secret.
     private var knowsSecret = PerMember(initially: false)
+    /// The members that have answered with another secret since their last packet with the present one.
+    private(set) var dissenters: Set<NodeIndex> = []
 
-    mutating func remove(_ member: NodeIndex) { knowsSecret.remove(member) }
+    mutating func remove(_ member: NodeIndex) {
+        knowsSecret.remove(member)
+        dissenters.remove(member)
+    }
+
+    /// Records that the other end of a link has shown a former or a wrong secret.
+    mutating func noteOtherSecret(on id: LinkID, _ core: ClusterCore) {
+        let member = core.links.contains(id) ? core.links[id].node : nil
+        if let member, !core.nodes[member].isInHandshake { dissenters.insert(member) }
+    }
 
     /// Applies a new secret.
     ///
@@ -15,6 +26,7 @@ struct SecretChange: Sendable {
     ///   again, so that their nodes see the new secret.
     mutating func begin(outdating outdated: [LinkID], _ core: inout ClusterCore) {
         knowsSecret.removeAll()
+        dissenters = []
         for link in core.links.links { core.links[link.id].hasFormerSecret = false }
         for id in outdated where core.links.contains(id) {
             if core.links[id].direction == .outbound {
@@ -41,6 +53,7 @@ struct SecretChange: Sendable {
 
     /// Records that a member has sent a packet on a link with the present secret.
     mutating func noteSecret(of index: NodeIndex, _ core: inout ClusterCore) {
+        if !dissenters.isEmpty { dissenters.remove(index) }
         guard !knowsSecret[index] else { return }
         knowsSecret[index] = true
         for case let link? in [core.nodes[index].outbound, core.nodes[index].inbound]

@@ -34,6 +34,7 @@ extension ClusterState {
     // MARK: Members
 
     public var membersWithoutSecretCount: Int { secretChange.membersWithoutSecretCount(core) }
+    package var membersWithOtherSecretCount: Int { secretChange.dissenters.count }
 
     public mutating func confirm(_ id: NodeID, host: String, port: Int, after time: Instant, at now: Instant) -> Bool {
         core.now = now

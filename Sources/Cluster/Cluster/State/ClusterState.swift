@@ -80,8 +80,12 @@ public struct ClusterState: Sendable {
             membership.linkConnected(link, localIP: localIP, secretChange, &core)
         case .linkClosed(let link): core.linkClosed(link)
         case .linkOverflowed(let link): core.linkOverflowed(link)
-        case .linkRefused(let link, let hasHungUp): secretChange.refuseLink(link, hasHungUp: hasHungUp, &core)
-        case .linkHasFormerSecret(let link): if core.links.contains(link) { core.links[link].hasFormerSecret = true }
+        case .linkRefused(let link, let hasHungUp):
+            if !hasHungUp { secretChange.noteOtherSecret(on: link, core) }
+            secretChange.refuseLink(link, hasHungUp: hasHungUp, &core)
+        case .linkHasFormerSecret(let link):
+            secretChange.noteOtherSecret(on: link, core)
+            if core.links.contains(link) { core.links[link].hasFormerSecret = true }
         case .secretChanged(let outdated): secretChange.begin(outdating: outdated, &core)
         case .placement(let report): core.note(report, of: .myself)
         case .holdsKeys(let holdsKeys): core.keyReport.holdsKeys = holdsKeys

@@ -37,6 +37,8 @@ package enum FindingKind: String, Sendable, Encodable {
     case failingArchive = "failing-archive"
     case archiveGap = "archive-gap"
     case commentAsSecret = "comment-as-secret"
+    case differentSecret = "different-secret"
+    case riskySetting = "risky-setting"
     case unfinishedRecovery = "unfinished-recovery"
     case lostData = "lost-data"
     case dataSetAside = "data-set-aside"
@@ -66,10 +68,11 @@ package enum FindingKind: String, Sendable, Encodable {
         case .failingDisk, .outOfMemory, .tooFewReplicas, .loading, .slowScript, .paused, .tooManyClients,
             .staleReplica, .divergedReplica, .forgottenNode, .clusterDown, .undecidedHandOver, .unreachableNode,
             .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction, .misplacedKeys,
-            .unfinishedRecovery, .superseded, .fullDatabase, .lostData:
+            .unfinishedRecovery, .superseded, .fullDatabase, .lostData, .differentSecret:
             .error
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
+            .riskySetting,
             .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby, .sickDisk,
             .stallingProcess, .nearlyFull, .nearlyFullDatabase, .loweredQuorum, .dataSetAside:
             .warning

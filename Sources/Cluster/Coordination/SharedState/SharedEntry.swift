@@ -1,6 +1,6 @@
 // One setting, user, role, library or definition that all members share, with the version that orders its changes.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusProtocol
 
 /// The name of a shared entry.
@@ -34,7 +34,7 @@ public struct SharedKey: Hashable, Comparable, Sendable {
 public struct SharedVersion: Hashable, Comparable, Sendable {
     /// Greater than all counters that the node knew, and at least its time in milliseconds.
     let counter: UInt64
-    let node: NodeID
+    package let node: NodeID
     /// Covers the key and the value. It orders two changes of a node that has lost its file, and reused a counter.
     let checksum: UInt64
 

@@ -29,6 +29,7 @@ extension UserCommands {
                 try users.change(role: name, by: rules, context)
                 return users.holders(of: name).map(\.name)
             }
+            ChangeRecord(acl: "SETROLE", [name] + rules).write(by: call)
             updateClients(of: holders, call) { $0.ok() }
         } catch {
             call.reply.error("ERR " + error.reason)
@@ -51,6 +52,7 @@ extension UserCommands {
         try CopiedUsers(call)?.requireOwn(.role, names)
         do throws(Refusal) {
             let count = try call.node.users.withLock { users throws(Refusal) in try users.remove(roles: names) }
+            if count > 0 { ChangeRecord(acl: "DELROLE", names).write(by: call) }
             call.reply.integer(count)
         } catch {
             call.reply.error("ERR " + error.reason)

@@ -49,6 +49,7 @@ enum UserCommands {
         let context = RuleContext(call.node.core.table, call.configuration)
         do throws(Refusal) {
             try call.node.users.withLock { users throws(Refusal) in try users.change(name, by: rules, context) }
+            ChangeRecord(acl: "SETUSER", [name] + rules).write(by: call)
             call.node.warnOfPasswords(in: rules)
             updateClients(of: [name], call) { $0.ok() }
         } catch {
@@ -71,8 +72,9 @@ enum UserCommands {
         let names = call.arguments.from(2).arrays
         guard !names.contains(User.defaultName) else { throw .text("ERR The 'default' user cannot be removed") }
         try CopiedUsers(call)?.requireOwn(.user, names)
-        let count = call.node.users.withLock { users in names.count { users.remove($0) } }
-        updateClients(of: names, call) { $0.integer(count) }
+        let removed = call.node.users.withLock { users in names.filter { users.remove($0) } }
+        if !removed.isEmpty { ChangeRecord(acl: "DELUSER", removed).write(by: call) }
+        updateClients(of: names, call) { $0.integer(removed.count) }
     }
 
     static let load = Command(
@@ -87,8 +89,12 @@ enum UserCommands {
     ) { call throws(CommandError) in
         try requireFile(call)
         do throws(Refusal) {
-            let copied = CopiedUsers(call)
+            let (copied, former) = (CopiedUsers(call), call.node.users.withLock { $0 })
             try call.node.loadUsers(call.configuration) { copied?.objection(toReplacing: $0, by: $1) }
+            let changed = Set(former.lines).symmetricDifference(call.node.users.withLock { $0 }.lines)
+            let names = Set(changed.map { Array($0.split(separator: UInt8(ascii: " ")).dropFirst().first ?? []) })
+            ChangeRecord(acl: names.isEmpty ? "LOAD" : "LOAD of", names.sorted { $0.lexicographicallyPrecedes($1) })
+                .write(by: call)
             updateClients(of: nil, call) { $0.ok() }
         } catch {
             call.reply.error("ERR " + error.reason)
@@ -128,6 +134,11 @@ enum UserCommands {
 
     private static func requireFile(_ call: Call) throws(CommandError) {
         guard call.configuration.usersFile.isEmpty else { return }
+        guard !call.node.hasSharedConfigurationFile else {
+            throw .text(
+                "ERR This node has no ACL file. Changes through a gateway or `apus cluster call` last without one"
+            )
+        }
         throw .text(
             """
             ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL \

@@ -8,6 +8,7 @@ internal import ApusGateway
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
+internal import ApusSystem
 internal import ApusTransactions
 
 enum PlacementCommands {
@@ -110,8 +111,11 @@ enum PlacementCommands {
             executor.core.post(.answer(ticket, reply.unsent.array), to: ticket.worker)
         }
         let words = ["CLUSTER", "PLACE", "\(rule.version)", "\(DatabaseRanges(rule.placement.databases))"]
+        let record = ChangeRecord(settings: [(Array(Directive.placementName.utf8), Array(words[3].utf8))])
+        let (log, line) = (call.node.log, record.line(by: call, isShared: true))
         call.worker.needGateway().transact(place, words.map { Array($0.utf8) }, for: call.session) { reply in
             guard reply.withBytes(\.isError) else {
+                log.notice(line)
                 return executor.maintainer.afterNextTick { answer(withinTicks: patienceTickCount, $0) }
             }
             executor.core.post(.answer(ticket, reply), to: ticket.worker)

@@ -8,6 +8,7 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 enum EverywhereCommand {
@@ -62,6 +63,7 @@ enum EverywhereCommand {
             ticket: ticket,
             version: call.reply.version,
             node: call.node,
+            logLine: ChangeRecord(change)?.line(by: call, isShared: true),
             write: write
         )
         // This command may run beside a stalled script, and a library must not be compiled then.
@@ -74,6 +76,7 @@ enum EverywhereCommand {
         let ticket: Ticket
         let version: UInt8
         let node: Node
+        let logLine: String?
         let write: Writer
 
         func answer(_ write: (ReplyBuffer) -> Void) {
@@ -112,6 +115,7 @@ enum EverywhereCommand {
         }
         do throws(SharingRefusal) {
             try context.share(values) { report in caller.answer { caller.write(change, report, $0) } }
+            if let line = caller.logLine { caller.node.log.notice(line) }
             if values.keys.contains(where: { $0.kind == .user || $0.kind == .role }) {
                 caller.node.sharedState.caller.withLock { $0 = caller.id }
             }

@@ -133,7 +133,7 @@ final class SharedStateApplier: @unchecked Sendable {
             let (waiting, due) = (settings.filter(mustWait), settings.filter { !mustWait($0) })
             settings = waiting
             let outcomes = due.applyAsSettings { (pairs) throws(ChangeError) in
-                try node.changeConfiguration(pairs, isLocal: false, by: executor.call)
+                try node.changeConfiguration(pairs, isLocal: false, isShared: true, by: executor.call)
             }
             report(Array(zip(due, outcomes.map(\.failure))), node) {
                 $0.configurationDidChange($0.node.configuration.current)
@@ -176,10 +176,15 @@ final class SharedStateApplier: @unchecked Sendable {
         guard !news.isEmpty else { return }
         for (entry, failure) in news {
             reported[entry.key] = (entry.version, failure)
+            let (name, origin) = (ChangeRecord.shown(entry.key.name), "for a client of node \(entry.version.node)")
             if let failure {
-                node.log.warning("The shared entry '\(entry.key.text)' is not in force: \(failure)")
+                node.log.warning("The shared entry '\(name)' is not in force: \(failure)")
             } else if entry.key.kind == .setting {
-                node.log.notice("CLUSTER EVERYWHERE has set \(entry.key.text)")
+                node.log.notice("CLUSTER EVERYWHERE has set \(name) \(origin)")
+            } else if [.user, .role].contains(entry.key.kind), savedTable?[entry.key] != entry {
+                let action =
+                    "\(entry.value == nil ? "deleted" : "set") the \(entry.key.kind == .user ? "user" : "role")"
+                node.log.notice("CLUSTER EVERYWHERE has \(action) \(name) \(origin)")
             }
         }
         let outcomes = news.map { SharedOutcome(of: $0.entry, failure: $0.failure) }

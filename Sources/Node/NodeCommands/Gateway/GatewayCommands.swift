@@ -9,6 +9,7 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage
+internal import ApusSystem
 internal import Synchronization
 
 enum GatewayCommands {
@@ -25,6 +26,11 @@ enum GatewayCommands {
         case "cluster", "cluster|transactions", "cluster|relay", "cluster|place", "cluster|standby-batch",
             "cluster|standby-flush", "cluster|standby-read":
             return nil
+        case "cluster|everywhere":
+            return refusal(
+                of: command,
+                "ERR This instance has cluster support disabled. Omit CLUSTER EVERYWHERE, because the gateway changes all nodes"
+            )
         case _ where command.group == .cluster, "cluster|recovery", "cluster|standby", "trimslots":
             return refusal(of: command, "ERR This instance has cluster support disabled")
         case "sync", "psync", "replconf":
@@ -90,18 +96,14 @@ enum GatewayCommands {
                 Directive.named(call.arguments[$0].text.lowercased())
             }
             let isAlone = call.executor.slotMap?.members.count ?? 1 == 1
-            let changed = zip(directives, stride(from: 3, to: call.arguments.count, by: 2)).compactMap {
-                directive,
-                position in
-                directive.flatMap {
-                    call.configuration.value(of: $0.name) == call.arguments[position].array ? nil : $0.name
+            for case (let directive?, let position) in zip(directives, stride(from: 3, to: call.arguments.count, by: 2))
+            where !isAlone && secretNames.contains(directive.name) {
+                // A file is read again even if its path stays.
+                let (value, isFile) = (call.arguments[position], directive.traits.contains(.reloads))
+                guard call.configuration.value(of: directive.name) != value.array || isFile && !value.isEmpty else {
+                    continue
                 }
-            }
-            if !isAlone, let name = changed.first(where: secretNames.contains) {
-                let words = name == "requirepass" ? "requirepass NEW masterauth NEW" : "\(name) NEW"
-                return call.reply.error(
-                    "ERR \(name) must be the same on all nodes, and a secret does not cross the bus. Set it with `apus cluster call CONFIG SET \(words)`"
-                )
+                return call.reply.error(refusal(ofSecret: directive.name, path: isFile ? value.text : nil, call))
             }
             let isShared = directives.map { $0 != nil && $0?.obstacleToSharing == nil }
             if !isShared.contains(false) { return share(call) }
@@ -115,8 +117,19 @@ enum GatewayCommands {
 
     /// The secrets that must be the same on all nodes.
     private static let secretNames: Set<String> = [
-        "requirepass", "masterauth", "masteruser", "cluster-secret", "cluster-secret-previous",
+        "requirepass", "masterauth", "masteruser", "cluster-secret", "cluster-secret-previous", "cluster-secret-file",
     ]
+
+    /// The command in the text can be pasted into a shell.
+    private static func refusal(ofSecret name: String, path: String?, _ call: Call) -> String {
+        func word(_ text: String) -> String { "'" + text.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'" }
+        let value = path.map(word) ?? #""${NEW:?}""#
+        let (node, user) = (call.client?.local.description ?? "", call.session.user?.name.text ?? "")
+        return "ERR \(name) must be the same on all nodes, and a secret does not cross the bus. Put it into "
+            + "\(path == nil ? "$NEW" : "the file on each machine") and your password into $APUS_PASSWORD, and run "
+            + "`apus cluster call CONFIG SET \(name) \(value)\(name == "requirepass" ? " masterauth \(value)" : "") "
+            + "--node \(word(node)) --user \(word(user))`\(call.session.view.usesTLS ? " with your options for TLS" : "")"
+    }
 
     /// Applies the command to all members, and replies as a stand-alone server does.
     private static func share(_ call: Call) {

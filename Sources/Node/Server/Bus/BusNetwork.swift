@@ -153,6 +153,8 @@ final class BusNetwork: @unchecked Sendable {
             return close(link, warning: "the TLS handshake with \(address) has failed (tls-cluster): \(reason)")
         }
         if socket.session?.isEstablished == false {
+            // A node that answers the greeting, and hangs up at the proofs, lacks the present secret.
+            if socket.address != nil, socket.session?.hasGreetings == true { report(.linkHasFormerSecret(link)) }
             // A node without a secret closes the link when it gets the greeting.
             guard let address = socket.address, secrets.allowsPlainLinks else { return refuse(link, hasHungUp: true) }
             plainAddresses.insert(address)

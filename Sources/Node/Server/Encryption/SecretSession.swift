@@ -48,6 +48,7 @@ final class SecretSession: @unchecked Sendable {
     }
 
     var isEstablished: Bool { signers != nil }
+    var hasGreetings: Bool { !greetings.isEmpty }
 
     /// Takes bytes of the link.
     ///

@@ -44,6 +44,7 @@ extension Node {
         didListen: () -> Void = {}
     ) throws(StartFailure) {
         var configuration = configuration.current
+        for risk in configuration.risks { log.warning(risk.warning) }
         try adjustFileLimit(&configuration)
         try listenForClients(configuration, chosen)
         if let cluster {

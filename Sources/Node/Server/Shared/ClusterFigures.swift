@@ -25,6 +25,7 @@ package struct ClusterFigures: Sendable {
     package let statistics: ClusterStatistics
     package let outlook: ShardOutlook
     package let fitness: Fitness
+    package let membersWithOtherSecretCount: Int
 
     init(_ state: ClusterState) {
         for index in state.nodes.indices {
@@ -40,6 +41,7 @@ package struct ClusterFigures: Sendable {
         statistics = state.statistics
         outlook = ShardOutlook(state)
         fitness = state.fitness
+        membersWithOtherSecretCount = state.membersWithOtherSecretCount
     }
 
     package var healthySlotCount: Int { known.slotCount - suspected.slotCount - failed.slotCount }

@@ -22,7 +22,7 @@ struct Imbalance {
             let owner = layout.primaries.first { $0.slots.contains(slot) }?.name ?? "no node"
             return
                 "Slot \(slot) on \(owner) alone has \(Int(100 * weights[slot] / mean)) % of the mean \(measure) of a shard, "
-                + "and cannot be split. CLUSTER GETKEYSINSLOT \(slot) 10 names its keys."
+                + "and cannot be split. \(toolCall("send", "--node", owner, sending: ["CLUSTER", "GETKEYSINSLOT", slot, 10])) names its keys."
         }
         return ["The heaviest shard has \(before.peak) % of the mean \(measure)\(outcome)."] + hot
     }

@@ -39,7 +39,9 @@ extension RemoteCluster {
                     node.view.allSatisfy({ line in draft.survey[line.id] != nil || nodes.contains { $0.id == line.id } }
                     )
                 else {
-                    throw AdminError("\(node.address) belongs to another cluster. CLUSTER RESET takes it out.")
+                    throw AdminError(
+                        "\(node.address) belongs to another cluster. \(node.address.clientCall("CLUSTER", "RESET")) takes it out."
+                    )
                 }
             }
             draft.admit(node)

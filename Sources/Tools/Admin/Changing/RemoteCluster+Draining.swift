@@ -35,7 +35,10 @@ extension RemoteCluster {
                 (last, repetitionCount) = (text, text == last && plan["state"] != "working" ? repetitionCount + 1 : 0)
                 guard repetitionCount < 240, !Lifecycle.hasEndedForThisThread else {
                     throw AdminError(
-                        "The autopilot has made no step for a minute, and goes on when it can. CLUSTER DRAIN CANCEL keeps a node."
+                        "The autopilot has made no step for a minute, and goes on when it can. To keep a node, run "
+                            + nodes.map { $0.address.clientCall("CLUSTER", "DRAIN", "CANCEL") }.joined(
+                                separator: " or "
+                            ) + "."
                     )
                 }
                 usleep(250_000)

@@ -33,6 +33,25 @@ extension RemoteCluster {
     }
 }
 
+extension RemoteCluster {
+    /// Throws if ACL SAVE on one of these nodes would replace the users in a file of other nodes.
+    package func requireOwnACLFiles(_ chosen: [Survey.Node], in survey: Survey) throws {
+        var files: [[String]: [NodeID]] = [:]
+        for node in survey.nodes where node.isUp {
+            guard let path = try? connection(to: node).setting("aclfile"), !path.isEmpty else { continue }
+            let folder = path.hasPrefix("/") ? "" : try connection(to: node).setting("dir") + "/"
+            files[[node.ip, folder + path], default: []].append(node.id)
+        }
+        guard let file = files.first(where: { $1.count > 1 && chosen.map(\.id).contains(where: $1.contains) }) else {
+            return
+        }
+        throw AdminError(
+            "Several nodes share \(file.key[1]), and each would replace the users of the others, so nothing was written. "
+                + "Shared users last without it. Edit the file for all others, and run \(toolCall("call", sending: ["ACL", "LOAD"]))."
+        )
+    }
+}
+
 extension Survey {
     /// Throws if CONFIG REWRITE on one of these nodes would write its ports and its folder into a file of other nodes.
     package func requireOwnFiles(_ chosen: [Node]) throws {

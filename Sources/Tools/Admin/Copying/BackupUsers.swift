@@ -44,7 +44,7 @@ struct BackupUsers: Sendable {
     mutating func keepMissing(on nodes: [ServerSettings]) -> [String] {
         func isMissing(_ line: [[UInt8]]) -> Bool { nodes.allSatisfy { $0.userNames?.contains(line[0].text) == false } }
         let differing = lines.filter { line in
-            !isMissing(line) && !nodes.allSatisfy { $0.has(user: line.map { $0.text[...] }) }
+            !isMissing(line) && !nodes.allSatisfy { $0.has(user: line) }
         }
         lines = lines.filter(isMissing)
         roleNames.removeAll { name in nodes.contains { $0.userNames == nil || $0.roles.rules[name] != nil } }

@@ -187,7 +187,8 @@ struct CopyTarget: Sendable {
             guard let missing = libraries.map(heading).first(where: { !present.contains($0) }) else { continue }
             throw AdminError(
                 "\(owner.address) has not kept the function library \"\(missing)\". If the cluster shares a library of "
-                    + "that name, pass --replace-functions, or change it with CLUSTER EVERYWHERE FUNCTION LOAD REPLACE."
+                    + "that name, pass --replace-functions, or put its code into $CODE and run "
+                    + "\(owner.address.clientCall("CLUSTER", "EVERYWHERE", "FUNCTION", "LOAD", "REPLACE", ShellVariable("CODE")))."
             )
         }
     }

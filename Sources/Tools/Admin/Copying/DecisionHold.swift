@@ -29,7 +29,7 @@ final class DecisionHold: @unchecked Sendable {
         guard isQuiet else {
             release()
             throw AdminError(
-                "Transactions across shards have not ended. CLUSTER TRANSACTIONS shows what they wait for."
+                "Transactions across shards have not ended. \(toolCall("call", "--primaries", sending: ["CLUSTER", "TRANSACTIONS"])) shows what they wait for."
             )
         }
     }

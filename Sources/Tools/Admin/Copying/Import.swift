@@ -72,6 +72,7 @@ extension RemoteCluster {
                 target: target,
                 present: present,
                 mayCopyAgain: missingRight == nil,
+                copiesUsers: copiesUsers,
                 reporter: reporter,
                 targetWatch: watch,
                 ruleKeys: inventory?.rules.keys ?? []
@@ -81,10 +82,9 @@ extension RemoteCluster {
         change.remarks = [sizes, missingRight].compactMap { $0 } + target.remarks
         change.remarks += options.databases.remarks(filled: source.databases)
         change.remarks +=
-            try (inventory?.remarks(under: target.survey.placement) ?? []) + source.differences(from: target)
-        if let users {
-            change.remarks = change.remarks.filter { !$0.hasPrefix(ServerSettings.usersHeading) } + users.remarks
-        }
+            try (inventory?.remarks(under: target.survey.placement) ?? [])
+            + source.differences(from: target, omitsUsers: copiesUsers)
+        change.remarks += users?.remarks ?? []
         return change
     }
 

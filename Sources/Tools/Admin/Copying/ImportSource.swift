@@ -111,11 +111,11 @@ struct ImportSource: Sendable {
     }
 
     /// Sentences about the users and directives that the cluster lacks.
-    func differences(from target: CopyTarget) throws -> [String] {
+    func differences(from target: CopyTarget, omitsUsers: Bool) throws -> [String] {
         let nodes = try target.settings()
         return Set(
             try shards.flatMap { try ServerSettings(of: remote.connection(to: $0.address)).differences(from: nodes) }
-        ).sorted()
+        ).filter { !omitsUsers || !$0.hasPrefix(ServerSettings.usersHeading) }.sorted()
     }
 
     func userLists() throws -> [Reply] { try shards.map { try remote.connection(to: $0.address).call("ACL", "LIST") } }

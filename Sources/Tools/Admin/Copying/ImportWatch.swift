@@ -21,6 +21,7 @@ struct ImportWatch {
     let present: Set<Key>
     /// Whether the source lets its user read single keys.
     let mayCopyAgain: Bool
+    let copiesUsers: Bool
     let reporter: any Reporter
     var targetWatch: TargetWatch
     /// The cluster at the last comparison of all keys; nil after a failover.
@@ -71,7 +72,7 @@ struct ImportWatch {
             case .verified where isQuiet && !recopied.isEmpty: try compareRecopied()
             case .verified where isQuiet:
                 guard verified?.hasSamePrimaries(as: try targetWatch.settle()) == true else { continue }
-                try source.differences(from: target).forEach(reporter.note)
+                try source.differences(from: target, omitsUsers: copiesUsers).forEach(reporter.note)
                 if case let extra = states.total(\.extraKeyCount), extra > 0 {
                     reporter.note("The cluster also has \(counted(extra, "key")) that the source lacks.")
                 }

@@ -1,5 +1,6 @@
 // The users and roles that `import --users` brings. It never changes those with which the nodes and the tool log in.
 
+internal import ApusConfiguration
 internal import ApusLink
 internal import ApusProtocol
 
@@ -12,28 +13,35 @@ struct ImportedUsers: Sendable {
     /// - Parameter lists: ACL LIST of each shard of the source.
     init(_ lists: [Reply], into target: CopyTarget) throws {
         let connection = try target.cluster.connection(to: target.survey.owners[0])
-        let (present, nodes) = (Self.rules(in: try connection.call("ACL", "LIST")), try target.settings())
+        let (present, nodes) = (ACLFile.users(in: try connection.call("ACL", "LIST")), try target.settings())
         let replicaUser = try connection.setting("masteruser")
         let needed = [try connection.call("ACL", "WHOAMI").text, replicaUser.isEmpty ? "default" : replicaUser]
         try addRoles(of: lists.map { RoleList($0) }, to: nodes.map(\.roles), keepingThoseOf: needed)
-        let sources = lists.map(Self.rules)
-        for name in Set(sources.flatMap(\.keys)).sorted() {
-            let versions = Set(sources.compactMap { $0[name] })
-            guard Set(versions.map(Set.init)).count == 1, let rules = versions.first else {
+        let sources = lists.map(ACLFile.users)
+        for bytes in Set(sources.flatMap(\.keys)).sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+            let (name, versions) = (Self.shown(bytes), Set(sources.compactMap { $0[bytes] }))
+            guard Set(versions.map(Set.init)).count == 1, let words = versions.first else {
                 throw AdminError(
                     "The shards of the source have different rules for the user \(name). Nothing was changed."
                 )
             }
-            guard !nodes.allSatisfy({ $0.has(user: ([name] + rules).map { $0[...] }) }) else { continue }
-            if needed.contains(name) {
+            guard !nodes.allSatisfy({ $0.has(user: [bytes] + words) }) else { continue }
+            let (rules, former) = (words.map(Self.shown), present[bytes]?.map(Self.shown))
+            if needed.contains(bytes.text) {
                 remarks.append("The user \(name) stays as it is, because the nodes or this tool log in with it.")
             } else if name == "default", rules.contains("nopass"), rules.contains("on") {
                 remarks.append(
                     "The user default stays as it is, because that of the source would let everyone in without a password."
                 )
             } else {
-                plan.append(Self.sentence(for: name, rules, former: present[name]))
-                file += (["user", name] + rules).joined(separator: " ").utf8 + [UInt8(ascii: "\n")]
+                plan.append(Self.sentence(for: name, rules, former: former))
+                file += (["user".requestBytes, bytes] + words).joined(separator: [UInt8(ascii: " ")])
+                file.append(UInt8(ascii: "\n"))
+                guard former?.contains("off") == true, rules.contains("on") else { continue }
+                remarks.append(
+                    "Warning: the user \(name) is off in the cluster, and will be on. To undo that afterwards, run "
+                        + "\(toolCall("call", sending: ["ACL", "SETUSER", name, "off"]))."
+                )
             }
         }
     }
@@ -63,11 +71,8 @@ struct ImportedUsers: Sendable {
         }
     }
 
-    private static func rules(in list: Reply) -> [String: [String]] {
-        let lines = list.elements.map { $0.text.split(separator: " ").map(String.init) }.filter {
-            $0.count > 1 && $0[0] == "user"
-        }
-        return Dictionary(lines.map { ($0[1], Array($0.dropFirst(2))) }) { $1 }
+    private static func shown(_ word: [UInt8]) -> String {
+        String(validating: word, as: UTF8.self) ?? quoted(word).text
     }
 
     /// It shows no hash of a password.

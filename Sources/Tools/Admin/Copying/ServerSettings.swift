@@ -2,12 +2,13 @@
 // change them, because that could lock out the cluster's clients and its own nodes.
 
 internal import ApusLink
+internal import ApusProtocol
 
 struct ServerSettings {
     static let usersHeading = "Users are not copied"
 
     /// The rules of each user; nil if this user may not list them.
-    private let users: [String: Set<Substring>]?
+    private let users: [[UInt8]: Set<[UInt8]>]?
     let roles: RoleList
     private var directives: [String: String] = [:]
 
@@ -19,20 +20,16 @@ struct ServerSettings {
         let replies = try connection.pipeline(
             [["ACL", "LIST"]] + Self.directivePatterns.map { ["CONFIG", "GET", $0] }
         )
-        let lines = replies[0].elements.map { $0.text.split(separator: " ") }.filter { $0.count > 1 && $0[0] == "user" }
         roles = RoleList(replies[0])
-        let rules = lines.map { (String($0[1]), Set($0.dropFirst(2)).subtracting(ACLFile.impliedRules)) }
-        users = replies[0].error == nil ? Dictionary(rules) { $1 } : nil
+        users = replies[0].error == nil ? ACLFile.users(in: replies[0]).mapValues { ACLFile.meaning(of: $0) } : nil
         for reply in replies.dropFirst() { directives.merge(reply.fields.mapValues { $0.text.lowercased() }) { $1 } }
     }
 
     /// Nil if they are unknown.
-    var userNames: [String]? { users?.keys.sorted() }
+    var userNames: [String]? { users?.keys.map(\.text).sorted() }
 
     /// - Parameter user: its name and its rules.
-    func has(user: [Substring]) -> Bool {
-        users?[String(user[0])] == Set(user.dropFirst()).subtracting(ACLFile.impliedRules)
-    }
+    func has(user: [[UInt8]]) -> Bool { users?[user[0]] == ACLFile.meaning(of: user.dropFirst()) }
 
     /// Sentences about all that the nodes of a cluster lack.
     func differences(from nodes: [ServerSettings]) -> [String] {
@@ -42,7 +39,8 @@ struct ServerSettings {
                 ? !value.isEmpty : name != "ts-num-threads" && nodes.contains { $0.differs(in: name, from: value) }
         }
         let lacking = roles.names.filter { name in nodes.contains { $0.roles.rules[name] != roles.rules[name] } }
-        var remarks = Self.remarks(onUsers: userNames, nodes) { users?[$0] == $1 }
+        let unequal = users?.filter { name, rules in nodes.contains { $0.users?[name] != rules } }
+        var remarks = Self.remarks(onLacking: unequal?.keys.map(\.text).sorted())
         if !lacking.isEmpty {
             remarks.append(
                 "\(Self.usersHeading), nor are roles. These roles are missing in the cluster, or have other rights there: \(listed(lacking))."
@@ -56,16 +54,19 @@ struct ServerSettings {
                 ])
     }
 
-    /// - Parameter isSame: whether a user of the cluster has the rules of the source.
-    static func remarks(
-        onUsers names: [String]?,
-        _ nodes: [ServerSettings],
-        isSame: (String, Set<Substring>) -> Bool = { _, _ in true }
-    ) -> [String] {
+    static func remarks(onUsers names: [String]?, _ nodes: [ServerSettings]) -> [String] {
+        let present = nodes.map { Set($0.userNames ?? []) }
+        return remarks(onLacking: names?.filter { name in present.contains { !$0.contains(name) } })
+    }
+
+    private static func remarks(onLacking lacking: [String]?) -> [String] {
+        let words: [any CustomStringConvertible] = [
+            "ACL", "SETUSER", ShellVariable("NAME"), "on", ShellVariable("PASSWORD", after: ">"),
+        ]
         let advice =
-            "Create them with CLUSTER EVERYWHERE ACL SETUSER. From a running source, `import --users` copies them."
-        guard let names else { return ["\(usersHeading), and those of the source are unknown. \(advice)"] }
-        let lacking = names.filter { name in !nodes.allSatisfy { $0.users?[name].map { isSame(name, $0) } == true } }
+            "From a running source, `import --users` copies them, except for a default user without a password. To create one "
+            + "yourself, set $NAME and $PASSWORD, and run \(toolCall("call", sending: words)) with its rights at the end."
+        guard let lacking else { return ["\(usersHeading), and those of the source are unknown. \(advice)"] }
         guard !lacking.isEmpty else { return [] }
         return [
             "\(usersHeading). These users are missing in the cluster, or have other rights or passwords there: \(lacking.joined(separator: ", ")). \(advice)"

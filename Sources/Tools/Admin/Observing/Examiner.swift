@@ -61,7 +61,8 @@ package final class Examiner: Sendable {
             lacksWriteQuorum: nodes.contains(where: \.lacksWriteQuorum),
             hasUncoveredKeys: StrandedKeyCheck(cluster, survey).findsUncoveredKeys
         )
-        let findings = (nodes.flatMap(\.findings) + layout.findings + further).map {
+        let settings = survey.secretFindings(in: cluster) + survey.riskFindings
+        let findings = (settings + nodes.flatMap(\.findings) + layout.findings + further).map {
             Finding($0.kind, $0.text, remedy: invocation.completing($0.remedy))
         }
         return Examination(

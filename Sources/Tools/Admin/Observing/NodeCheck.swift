@@ -105,7 +105,7 @@ struct NodeCheck {
             )
     }
 
-    /// Returns nil for the kinds that `LayoutCheck` finds.
+    /// Returns nil for the kinds that `LayoutCheck` and `Survey+Settings.swift` explain.
     private func explanation(of kind: FindingKind) -> (text: String, remedy: String)? {
         let address = node.address
         let save = node.info["rdb_last_bgsave_status"] == "err" ? "BGSAVE" : "BGREWRITEAOF"
