@@ -17,7 +17,10 @@ pytestmark = pytest.mark.apus_only
 @pytest.fixture(scope="module")
 def cluster(lasting):
     """Two primaries. The key `a` is on the second, and `b` on the first."""
-    nodes = [start_with_web(lasting, "--http-hosts", "console.example", cluster=True) for _ in range(2)]
+    nodes = [
+        start_with_web(lasting, "--http-hosts", "console.example a.example,B.example:8000,c.example.", cluster=True)
+        for _ in range(2)
+    ]
     join(nodes)
     return nodes
 
@@ -62,6 +65,14 @@ def test_other_sites_can_neither_act_nor_read(web, headers):
     assert Session(web, web.log_in().headers | headers).attempt("run", commands=[["PING"]]).status == 403
     assert web.post("/api/login", {}, **headers).status == 403
     assert web.get("/metrics", **headers).status == 403
+
+
+@pytest.mark.parametrize(
+    ("host", "expected"),
+    [("a.example", 200), ("a.example.:1", 200), ("b.example:1", 200), ("c.example", 200), (".", 403), ("example", 403)],
+)
+def test_names_may_have_commas_ports_and_final_dots(web, host, expected):
+    assert web.get("/icon.svg", Host=host).status == expected
 
 
 def test_a_proxy_that_drops_the_port_of_the_host_is_told_so(web):

@@ -4,7 +4,7 @@
 _apus() {
     local current=${COMP_WORDS[COMP_CWORD]} words=
     case "${COMP_WORDS[*]:1:COMP_CWORD-1} " in
-        ' ') words='server init cluster archive check --help --version' ;;
+        ' ') words='server init cert cluster archive check --help --version' ;;
         'cluster ') words='status top check create add remove rebalance move failover call backup restore import' ;;
         'archive ') words='list find verify extract' ;;
         'check ') words='aof rdb backup' ;;

@@ -5,6 +5,7 @@ complete -c apus -n __fish_use_subcommand -f -a cluster -d 'Form, watch, change 
 complete -c apus -n 'string match -q -- "* cluster" (string join " " -- (commandline -opc))' -f \
     -a 'status top check create add remove rebalance move failover call backup restore import'
 complete -c apus -n __fish_use_subcommand -f -a init -d 'Write the configuration of a cluster'
+complete -c apus -n __fish_use_subcommand -f -a cert -d 'Renew the certificate of a cluster, or add hosts to it'
 complete -c apus -n __fish_use_subcommand -f -a archive -d 'Restore any moment from a continuous backup'
 complete -c apus -n 'string match -q -- "* archive" (string join " " -- (commandline -opc))' -f -a 'list find verify extract'
 complete -c apus -n __fish_use_subcommand -f -a check -d 'Check or repair a data file'

@@ -15,6 +15,8 @@ package enum ClusterTool {
 
     package static func runInit(_ arguments: [String]) -> Never { run(Init.self, arguments) }
 
+    package static func runCert(_ arguments: [String]) -> Never { run(Cert.self, arguments) }
+
     package static func checkBackup(_ arguments: [String]) -> Never { run(CheckBackup.self, arguments) }
 
     private static func run(_ root: (some ParsableCommand).Type, _ arguments: [String]) -> Never {

@@ -9,6 +9,7 @@ enum Program {
     private static let usage = """
         Usage: apus server [arguments as for redis-server]    runs a server
                apus init [FOLDER] [options]                   writes the configuration of a cluster
+               apus cert [FOLDER] [options]                   renews its certificate, or adds hosts to it
                apus cluster COMMAND [arguments]               forms, watches, changes and copies a cluster
                apus check rdb|aof [arguments]                 checks or repairs a file, as redis-check-rdb and
                                                               redis-check-aof do
@@ -39,6 +40,7 @@ enum Program {
             ClusterTool.checkBackup(Array(rest.dropFirst(2)))
         case ("check", let path?) where Files.isFolder(path): ClusterTool.checkBackup(Array(rest.dropFirst()))
         case ("init", _): ClusterTool.runInit(Array(rest.dropFirst()))
+        case ("cert", _): ClusterTool.runCert(Array(rest.dropFirst()))
         case ("archive", _): ClusterTool.runArchive(Array(rest.dropFirst()))
         case ("help", "archive"): ClusterTool.runArchive(["help"] + rest.dropFirst(2))
         case ("--version", _), ("-v", _), ("version", _): Launch.server(["--version"])
@@ -51,7 +53,7 @@ enum Program {
         guard let first = words.first else { return "" }
         var guess = SavedText.nearest(
             to: first,
-            among: ["server", "init", "cluster", "check", "archive", "version", "help"]
+            among: ["server", "init", "cert", "cluster", "check", "archive", "version", "help"]
         )
         if first.hasSuffix(".conf") { guess = "server \(first)" }
         if first == "check", let word = words.dropFirst().first {

@@ -1,6 +1,7 @@
 // `apus init` writes the configuration of a cluster for production, with its secret and its passwords.
 
 internal import ApusAdmin
+internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusProtocol
 internal import ApusSystem
@@ -46,20 +47,34 @@ struct Init: ParsableCommand {
         )
     )
     var tlsHost: [String] = []
+    @Option(
+        help: .init(
+            "Opens /metrics and the console on this address of a machine, or with 0.0.0.0 on all. It may be repeated.",
+            valueName: "address"
+        )
+    )
+    var httpBind: [String] = []
+    @Option(
+        help: .init(
+            "A name by which Prometheus calls a node, besides the seeds and --tls-host. It may be repeated.",
+            valueName: "host"
+        )
+    )
+    var httpHost: [String] = []
+    @Option(
+        help: .init(
+            "A user for one program, who may only use this database, such as jobs:8. It may be repeated.",
+            valueName: "name:database"
+        )
+    )
+    var app: [String] = []
 
-    /// Some systems refuse a certificate that is valid for longer.
-    private static let certificateDays = 820
+    private static let programRights = "~* &* +@all -@admin -flushall -swapdb -migrate +module|list +role"
 
     private var leastNodes: Int { 3 * (replicas + 1) }
 
     /// Nil if --cache-databases is invalid.
-    private var caches: [Int]? {
-        guard let cacheDatabases else { return [] }
-        guard let list = DatabaseRanges(parsing: Array(cacheDatabases.utf8)), let last = list.ranges.last,
-            last.upperBound < DatabaseCounts.ofGateway
-        else { return nil }
-        return list.ranges.flatMap { $0 }
-    }
+    private var caches: [Int]? { cacheDatabases.map(Self.databases) ?? [] }
 
     private var addresses: [String] {
         let hosts =
@@ -74,6 +89,9 @@ struct Init: ParsableCommand {
             throw ValidationError("--cache-databases needs numbers or ranges from 0 to 15, such as 0-3 or 1,4-5.")
         }
         guard tls || tlsHost.isEmpty else { throw ValidationError("--tls-host needs --tls.") }
+        guard httpHost.isEmpty || !httpBind.isEmpty else {
+            throw ValidationError("--http-host needs --http-bind, such as --http-bind 0.0.0.0.")
+        }
         guard folder != nil || seeds.count <= 1 else {
             throw ValidationError("Name the folder, or `.`, before --seeds, which takes all the words after it.")
         }
@@ -89,10 +107,16 @@ struct Init: ParsableCommand {
     func run() throws {
         let base = Files.workingDirectory() ?? "."
         let folder = folder.map { $0 == "." ? base : $0.hasPrefix("/") ? $0 : "\(base)/\($0)" } ?? base
-        let passwords = ["admin": randomID(), "app": randomID(), "metrics": randomID()]
-        var files = ["apus.conf": try text(in: folder, passwords), "cluster-secret": randomID() + randomID()]
-        for (user, password) in passwords { files["\(user)-password"] = password }
-        if tls { files.merge(try certificates()) { $1 } }
+        let programs = try programs()
+        let users =
+            [("admin", "~* &* +@all"), ("app", Self.programRights), ("metrics", "+metrics")]
+            + programs.map { ($0.name, "\(Self.programRights) db=\($0.databases)") }
+        let passwords = users.map { _ in randomID() }
+        let userLines = zip(users, passwords).map { "user \($0.0) on >\($1) \($0.1)" }
+        var files = ["apus.conf": try text(in: folder, userLines), "cluster-secret": randomID() + randomID()]
+        for (user, password) in zip(users, passwords) { files["\(user.0)-password"] = password }
+        let certified = tls ? try hosts(besides: tlsHost + ["localhost", "127.0.0.1", "::1"]).resolved() : nil
+        if let certified { files.merge(try certificates(for: certified.hosts)) { $1 } }
         if let name = files.keys.sorted().first(where: { Files.modificationTime("\(folder)/\($0)") != nil }) {
             throw AdminError("\(folder)/\(name) exists, so no file was written. Name another folder.")
         }
@@ -105,12 +129,21 @@ struct Init: ParsableCommand {
             )
         }
         print("Wrote \(files.keys.sorted().joined(separator: ", ")) in \(folder).")
-        let start = "apus server \(folder)/apus.conf --dir FOLDER"
-        print("Start \(nodes ?? leastNodes) nodes with `\(start)`, each with a folder of its own.")
-        if tls {
+        let start = "apus server \(shellWord("\(folder)/apus.conf")) --dir ."
+        print("Start \(nodes ?? leastNodes) nodes with `\(start)`, each in an empty folder of its own.")
+        for (name, databases) in programs {
+            let url = "redis\(tls ? "s" : "")://\(name):PASSWORD@HOST:\(port + 2000)/\(databases.prefix { $0 != "," })"
+            print("The program \(name) connects to \(url), with the password in \(name)-password.")
+        }
+        if !httpBind.isEmpty {
+            print("Prometheus scrapes port \(port + 1000) of each node as the user metrics, with metrics-password.")
+            if !tls { print("Warning: without --tls, the passwords of the console and /metrics travel as plain text.") }
+        }
+        if let certified {
             print(
-                "Give ca.crt to the clients. Move ca.key out of the folder, away from the nodes: it renews node.crt, which lasts \(Self.certificateDays) days."
+                "Give ca.crt to the clients. Move ca.key out of the folder, away from the nodes: apus cert needs it to renew node.crt, which lasts \(Cert.longestDays) days."
             )
+            Cert.report(certified.hosts, unresolved: certified.unresolved)
         }
         if archiveUrl == nil { print("Warning: the cluster has no backup until you set archive-url.") }
         if replicas < 2 {
@@ -118,20 +151,47 @@ struct Init: ParsableCommand {
         }
     }
 
-    private func certificates() throws -> [String: String] {
-        let hosts = Set(addresses.compactMap { NodeAddress($0)?.host } + tlsHost + ["localhost", "127.0.0.1", "::1"])
-        if let bad = hosts.first(where: {
-            $0.isEmpty || !$0.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "*.:-_".contains($0)) }
-        }) {
-            throw ValidationError("--tls-host needs a host name or an IP address, and '\(bad)' is neither.")
+    /// The users of --app, with their databases in the form of the rule `db=`.
+    private func programs() throws -> [(name: String, databases: String)] {
+        var taken: Set = ["default", "admin", "app", "metrics", "replica"]
+        return try app.map { text in
+            let name = String(text.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) })
+            guard text.hasPrefix(name + ":"), name.first.map("-.".contains) == false, name.count <= 64,
+                let numbers = Self.databases(in: String(text.dropFirst(name.count + 1)))
+            else {
+                throw ValidationError(
+                    "--app needs a name of letters, digits and hyphens, and a database from 0 to 15, such as jobs:8."
+                )
+            }
+            guard taken.insert(name).inserted else {
+                throw ValidationError(
+                    "--app cannot make a second user \(name). Choose another name, or list its databases, as in jobs:8,9."
+                )
+            }
+            return (name, numbers.map { "\($0)" }.joined(separator: ","))
         }
-        let authority = try IssuedCertificate(authority: "Apus authority \(randomID().prefix(8))", days: 3650)
-        let node = try IssuedCertificate(
-            node: "Apus node",
-            hosts: hosts.sorted(),
-            days: Self.certificateDays,
-            by: authority
+    }
+
+    /// Returns nil unless the text names some databases of the gateway.
+    private static func databases(in text: String) -> [Int]? {
+        guard let list = DatabaseRanges(parsing: Array(text.utf8)), let last = list.ranges.last,
+            last.upperBound < DatabaseCounts.ofGateway
+        else { return nil }
+        return list.ranges.flatMap { $0 }
+    }
+
+    /// The hosts of the seeds and of --http-host, and further ones.
+    private func hosts(besides further: [String]) throws -> HostList {
+        let seeds = try HostList(addresses.map { String($0.prefix { $0 != "@" }) }, option: "--seeds").hosts
+        return try HostList(
+            further + seeds.union(HostList(httpHost, option: "--http-host").hosts),
+            option: "--tls-host"
         )
+    }
+
+    private func certificates(for hosts: Set<String>) throws -> [String: String] {
+        let authority = try IssuedCertificate(authority: "Apus authority \(randomID().prefix(8))", days: 3650)
+        let node = try IssuedCertificate(hosts: hosts, days: Cert.longestDays, by: authority)
         return try [
             "ca.crt": authority.text(), "ca.key": authority.text(ofKey: true), "node.crt": node.text(),
             "node.key": node.text(ofKey: true),
@@ -148,35 +208,64 @@ struct Init: ParsableCommand {
             \(try line("tls-key-file", ["\(folder)/node.key"]))
             \(try line("tls-ca-cert-file", ["\(folder)/ca.crt"]))
             tls-auth-clients no
-            tls-cluster yes
-            tls-replication yes
 
             """
     }
 
-    private var databaseLines: String {
-        func list(_ numbers: [Int]) -> String {
-            numbers.isEmpty ? "\"\"" : DatabaseRanges(numbers.map { $0...$0 }).description
+    private func httpLines() throws -> String {
+        guard !httpBind.isEmpty else {
+            return
+                "# The console and /metrics listen only on this machine, unless you set `http-bind` and `http-hosts`."
         }
-        let caches = caches ?? []
-        let queues = (8..<DatabaseCounts.ofGateway).filter { !caches.contains($0) }
-        let protected = (cache || caches.isEmpty ? [] : (0..<8).filter { !caches.contains($0) }) + queues
-        let cacheLines = """
-            # The writes of a cache wait for no replica, and its commands keep their order only on each key.
-            cache-databases \(list(caches))
-
-            """
-        return (caches.isEmpty ? "" : cacheLines) + """
-            # The gateway has 16 databases. Each of these is for job queues: it is whole on one shard, and never evicted.
-            single-shard-databases \(list(queues))
-            noeviction-databases \(list(protected))
-            # With this limit for each queue, one that grows cannot take the memory of the other databases.
-            # database-maxmemory 8-15 250mb
+        let words = httpBind.flatMap { $0.split { $0 == "," || $0 == " " } }.map { String($0.drop { $0 == "-" }) }
+        let given = words.map { ["*": "0.0.0.0", "::*": "::"][$0] ?? $0 }.compactMap(IPAddress.canonical)
+        let areWildcards = Set(given.map(["0.0.0.0", "::"].contains))
+        guard given.count == words.count, areWildcards.count == 1 else {
+            throw ValidationError("--http-bind needs IP addresses of the machines, or only 0.0.0.0 or :: for all.")
+        }
+        // A machine skips an address with a hyphen if that is not its own.
+        let binds = Set(given + (areWildcards == [true] ? [] : ["127.0.0.1"])).sorted().map { "-" + $0 }
+        let names = try hosts(besides: tlsHost).names
+        if let pattern = httpHost.first(where: { $0.contains("*") }) {
+            throw ValidationError("--http-host needs whole names, and '\(pattern)' is a pattern.")
+        }
+        // The directive takes only 16 words, but a word may be a list.
+        return """
+            # The console and /metrics answer other machines that call a node by its address, or by one of these names.
+            http-bind \(binds.joined(separator: " "))
+            \(try line("http-hosts", [names.joined(separator: ",")]))
             """
     }
 
-    private func text(in folder: String, _ passwords: [String: String]) throws -> String {
-        func user(_ name: String) -> String { "user \(name) on >\(passwords[name] ?? randomID())" }
+    /// The recommended settings, with the caches taken out of the databases for queues.
+    private var recommendedLines: String {
+        let caches = caches ?? []
+        let queues = RecommendedSetting.queues.filter { !caches.contains($0) }
+        let protected =
+            cache || caches.isEmpty ? queues : (0..<DatabaseCounts.ofGateway).filter { !caches.contains($0) }
+        let own = ["single-shard-databases": Self.list(queues), "noeviction-databases": Self.list(protected)]
+        return RecommendedSetting.all.compactMap { setting in
+            let holds = [.twoReplicas: replicas >= 2, .tls: tls][setting.condition] ?? true
+            guard let value = own[setting.name] ?? (holds ? setting.value : setting.otherwise) else { return nil }
+            return (setting.reason.map { "# \($0)\n" } ?? "") + "\(setting.name) \(value)"
+        }
+        .joined(separator: "\n")
+    }
+
+    private var cacheLines: String {
+        guard let caches, !caches.isEmpty else { return "" }
+        return """
+            # The writes of a cache wait for no replica, and its commands keep their order only on each key.
+            cache-databases \(Self.list(caches))
+
+            """
+    }
+
+    private static func list(_ numbers: [Int]) -> String {
+        numbers.isEmpty ? "\"\"" : DatabaseRanges(numbers.map { $0...$0 }).description
+    }
+
+    private func text(in folder: String, _ userLines: [String]) throws -> String {
         let isLocal = addresses.allSatisfy { $0.hasPrefix("127.0.0.1:") || $0.hasPrefix("localhost:") }
         let replicaPassword = randomID()
         return """
@@ -184,44 +273,27 @@ struct Init: ParsableCommand {
             # Changes through a gateway last by themselves. CONFIG REWRITE on a node would write its ports and `dir` here.
             bind \(isLocal ? "127.0.0.1" : "* -::*")
             \(tls ? "tls-" : "")port \(port)
-            # The console and /metrics listen only on this machine, unless you set `http-bind`.
+            \(try httpLines())
             http-port \(port + 1000)
             # On this port, the cluster looks like one server.
             gateway-\(tls ? "tls-" : "")port \(port + 2000)
             \(try encryption(in: folder))
-            # The nodes form, heal and balance their cluster. Give each machine its `availability-zone`.
-            cluster-enabled yes
-            cluster-autopilot yes
+            # Give each machine its `availability-zone`.
             \(try line("cluster-autopilot-nodes", ["\(nodes ?? leastNodes)"]))
             cluster-autopilot-replicas \(replicas)
             \(try line("cluster-seeds", addresses))
             \(try line("cluster-secret-file", ["\(folder)/cluster-secret"]))
-            shutdown-on-sigterm failover
-            # A dead primary is replaced after three seconds. With two or more replicas, all nodes vote, so that the
-            # cluster outlasts two dead primaries.
-            cluster-node-timeout 3000
-            cluster-voters \(replicas >= 2 ? "all" : "primaries")
-            # A shard that is down does not stop the others.
-            cluster-require-full-coverage no
 
-            # A reply waits until so many replicas have the write, so that a failover loses none.
-            replica-write-quorum \(replicas >= 2 ? 1 : 0)
-            appendonly yes
             \(try line("maxmemory", [MemorySize(option: maxmemory).spelling]))
             \(evictsKeys ? "" : "# ")maxmemory-policy allkeys-lru
+            \(cacheLines)# With this limit for each queue, one that grows cannot take the memory of the other databases.
+            # database-maxmemory 8-15 250mb
             \(try archiveUrl.map { try line("archive-url", [$0]) } ?? "# archive-url s3://bucket/prefix")
 
-            \(databaseLines)
-
-            # Libraries look at the version: the client-side cache of redis-py refuses one below 7.4.
-            compatible-version 8.8
-            # Valkey and Redis 7 can load the files. Remove this line if Redis 8 must load expiring hash fields.
-            rdb-min-version 10
+            \(recommendedLines)
 
             user default off
-            \(user("admin")) ~* &* +@all
-            \(user("app")) ~* &* +@all -@admin -flushall -swapdb -migrate +module|list +role
-            \(user("metrics")) +metrics
+            \(userLines.joined(separator: "\n"))
             user replica on >\(replicaPassword) +psync +replconf +ping +cluster|syncslots
             masteruser replica
             masterauth \(replicaPassword)

@@ -37,7 +37,10 @@ struct Gate {
     /// as the console (DNS rebinding).
     func checkHost() throws(HTTPError) {
         let name = request.authority.name
-        let known = ["localhost", Self.machineName, configuration.clusterAnnounceHostname] + configuration.http.hosts
+        let listed = configuration.http.hosts.flatMap { $0.split(separator: ",") }.map {
+            HTTPRequest.parts(of: $0).name
+        }
+        let known = ["localhost", Self.machineName, configuration.clusterAnnounceHostname] + listed
         guard !name.isEmpty, IPAddress.canonical(name) != nil || known.contains(where: { $0.lowercased() == name })
         else {
             throw HTTPError(
@@ -71,12 +74,16 @@ struct Gate {
 }
 
 extension HTTPRequest {
-    /// The parts of the Host header. The name is in lowercase and without brackets; the port is 0 if none is given.
-    var authority: (name: String, port: UInt16) {
-        var (name, port) = ((headers[.host] ?? "").lowercased()[...], UInt16(0))
+    /// The parts of the Host header.
+    var authority: (name: String, port: UInt16) { Self.parts(of: (headers[.host] ?? "")[...]) }
+
+    /// The name is in lowercase, and without brackets or a final dot. The port is 0 if none is given.
+    fileprivate static func parts(of authority: Substring) -> (name: String, port: UInt16) {
+        var (name, port) = (authority.lowercased()[...], UInt16(0))
         if let colon = name.lastIndex(of: ":"), let number = UInt16(name[colon...].dropFirst()) {
             (name, port) = (name[..<colon], number)
         }
+        if name.last == "." { name.removeLast() }
         return (String(name.first == "[" && name.last == "]" ? name.dropFirst().dropLast() : name), port)
     }
 }
