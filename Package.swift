@@ -218,7 +218,8 @@ let package = Package(
         ),
         .executableTarget(
             name: "apus-reference",
-            dependencies: modules(["Configuration", "Commands", "Metrics", "NodeCommands"]) + [argumentParser],
+            dependencies: modules(["Configuration", "Commands", "Metrics", "NodeCommands", "ClusterTool"])
+                + [argumentParser],
             path: path(of: "apus-reference"),
             swiftSettings: rules
         ),

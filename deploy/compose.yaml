@@ -20,10 +20,28 @@ x-node: &node
     - -c
     - exec entry-point "$$@" --cluster-announce-hostname "$$(hostname)"
     - sh
+    # `swift run apus-reference` generates these settings from the list of `apus init`.
     - --cluster-enabled
     - "yes"
     - --cluster-autopilot
     - "yes"
+    - --shutdown-on-sigterm
+    - "failover"
+    - --cluster-node-timeout
+    - "3000"
+    - --cluster-require-full-coverage
+    - "no"
+    - --appendonly
+    - "yes"
+    - --single-shard-databases
+    - "8-15"
+    - --noeviction-databases
+    - "8-15"
+    - --compatible-version
+    - "8.8"
+    - --rdb-min-version
+    - "10"
+    # The generated settings end here.
     - --cluster-seeds
     - apus-0:6379 apus-1:6379 apus-2:6379 apus-3:6379 apus-4:6379 apus-5:6379
     - --cluster-secret
@@ -34,8 +52,6 @@ x-node: &node
     - ${APUS_PASSWORD:?set it in .env}
     - --masterauth
     - ${APUS_PASSWORD:?set it in .env}
-    - --appendonly
-    - "yes"
     - --gateway-port
     - "6380"
     # The console, /metrics and the probes.

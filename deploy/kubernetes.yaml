@@ -43,8 +43,8 @@ metadata:
   name: apus
   labels: {"app.kubernetes.io/component":"apus","app.kubernetes.io/instance":"apus","app.kubernetes.io/name":"apus"}
   annotations:
-    # `helm upgrade` reads this, so that the cluster keeps its node timeout and its voters.
-    apus/installed-defaults: "{\"cluster-node-timeout\":\"3000\"}"
+    # `helm upgrade` reads this, so that the cluster keeps the settings that it got when it was new.
+    apus/installed-defaults: "{\"cluster-node-timeout\":\"3000\",\"compatible-version\":\"8.8\",\"noeviction-databases\":\"8-15\",\"rdb-min-version\":\"10\",\"single-shard-databases\":\"8-15\"}"
 spec:
   clusterIP: None
   # Nodes must find each other by name before they are ready.
@@ -99,19 +99,30 @@ spec:
         - name: apus
           image: APUS_IMAGE
           args:
-            - --cluster-enabled
+            - --appendonly
             - "yes"
             - --cluster-autopilot
             - "yes"
+            - --cluster-enabled
+            - "yes"
+            - --cluster-require-full-coverage
+            - "no"
+            - --shutdown-on-sigterm
+            - "failover"
+            - --cluster-node-timeout
+            - "3000"
+            - --compatible-version
+            - "8.8"
+            - --noeviction-databases
+            - "8-15"
+            - --rdb-min-version
+            - "10"
+            - --single-shard-databases
+            - "8-15"
             - --cluster-autopilot-nodes
             - "6"
             - --cluster-autopilot-replicas
             - "1"
-            - --cluster-node-timeout
-            - "3000"
-            # One lost shard does not stop the others.
-            - --cluster-require-full-coverage
-            - "no"
             - --cluster-seeds
             - apus-0.apus:6379 apus-1.apus:6379 apus-2.apus:6379 apus-3.apus:6379 apus-4.apus:6379 apus-5.apus:6379
             - --cluster-secret
@@ -128,8 +139,6 @@ spec:
             - $(REDISCLI_AUTH)
             - --masterauth
             - $(REDISCLI_AUTH)
-            - --appendonly
-            - "yes"
             - --gateway-port
             - "6380"
             # The console, /metrics and the probes.
@@ -137,9 +146,6 @@ spec:
             - "8080"
             - --http-bind
             - "* -::*"
-            # A primary hands its slots to its replica before it ends.
-            - --shutdown-on-sigterm
-            - failover
             # Keep this well below the memory that the pod requests.
             - --maxmemory
             - "700mb"

@@ -1,23 +1,28 @@
 """`apus init` writes files that a server accepts, or none. test_manual.py starts a cluster from them."""
 
+import base64
+import contextlib
 import http.client
 import random
+import re
 import socket
 import ssl
 import subprocess
+from itertools import pairwise
 
 import pytest
 import redis
 from redis.cache import CacheConfig
 
-from nodes import APUS, free_port
-from wire import wait_for_value
+from names import name_server
+from nodes import APUS, ROOT, free_port
+from wire import Wire, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
 
-def init(*words):
-    return subprocess.run([APUS[0], "init", *map(str, words)], capture_output=True, text=True, timeout=30)
+def init(*words, env=None):
+    return subprocess.run([APUS[0], "init", *map(str, words)], env=env, capture_output=True, text=True, timeout=30)
 
 
 def contents(folder):
@@ -93,6 +98,18 @@ def test_a_cache_needs_a_memory_limit(tmp_path):
         "--tls-host=a",
         "--archive-url=x",
         "--seeds=a:b",
+        "--cache-databases=16",
+        "--http-bind=node1",
+        "--http-bind=0.0.0.0,10.0.0.1",
+        "--http-bind=",
+        "--http-host=node1",
+        "--app=jobs",
+        "--app=jobs:",
+        "--app=jobs:16",
+        "--app=jobs:0-4294967295",
+        "--app=:1",
+        "--app=../jobs:1",
+        "--app=admin:1",
     ],
 )
 def test_a_bad_option_writes_no_file(tmp_path, option):
@@ -123,7 +140,7 @@ def test_no_size_crashes_the_tool(tmp_path):
 
 def test_a_strict_client_accepts_the_certificates(start, tmp_path):
     folder, node = tmp_path / "shop", start("apus", start=False, cluster=True)
-    init(folder, "--port", node.port, "--tls", "--tls-host", "db.example")
+    init(folder, "--port", node.port, "--tls", "--tls-host", "db.example", env=name_server(tmp_path))
     http_port = free_port()
     ports = ["--port", "0", "--http-port", str(http_port), "--gateway-tls-port", "0"]
     node.options = [str(folder / "apus.conf"), *node.options, *ports]
@@ -139,6 +156,83 @@ def test_a_strict_client_accepts_the_certificates(start, tmp_path):
     console.request("GET", "/metrics")
     assert console.getresponse().status == 401
     assert "also those of the console" in contents(folder)["apus.conf"]
+
+
+@pytest.mark.parametrize("name", ["My Cluster", "it's `a` $HOME;\t*"])
+def test_the_printed_command_can_be_pasted(tmp_path, name):
+    (line,) = re.findall("`(apus server [^`]*)`", init(tmp_path / name).stdout)
+
+    words = subprocess.check_output(["bash", "-c", f"apus() {{ printf '%s\\0' \"$@\"; }}; {line}"], text=True)
+
+    assert words.split("\0") == ["server", str(tmp_path / name / "apus.conf"), "--dir", ".", ""]
+
+
+@pytest.mark.parametrize("binds", [["127.0.0.2", "192.0.2.1"], ["*"]])
+def test_prometheus_reaches_the_metrics_by_the_names_of_the_nodes(start, tmp_path, binds):
+    folder, node, port = tmp_path / "shop", start("apus", start=False, cluster=True), free_port()
+    names = [f"node{number}.test" for number in range(20)]
+    options = [*(f"--http-bind={bind}" for bind in binds), *(f"--http-host={name}" for name in names)]
+    assert "plain text" in init(folder, "--port", node.port, *options, "--seeds", "seed.test").stdout
+    own = ["--bind", "127.0.0.1", "--cluster-seeds", "", "--http-port", str(port), "--gateway-port", "0"]
+    node.options = [str(folder / "apus.conf"), *node.options, *own]
+    node.start()
+    login = b"Basic " + base64.b64encode(b"metrics:" + (folder / "metrics-password").read_bytes().strip())
+
+    def status(name, **headers):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.2", port, timeout=10)) as link:
+            link.request("GET", "/metrics", headers={"Host": f"{name}:{port}", **headers})
+            return link.getresponse().status
+
+    assert [status(name, Authorization=login) for name in (names[-1], "seed.test", "other.test")] == [200, 200, 403]
+    assert status(names[0]) == 401
+
+
+def test_each_program_has_only_its_databases(start, tmp_path):
+    folder, ports, gateway = tmp_path / "shop", [free_port() for _ in range(3)], free_port()
+    seeds = [f"127.0.0.1:{port}" for port in ports]
+    done = init(folder, "--replicas", 0, "--app", "jobs:8", "--app", "web:1-2", "--seeds", *seeds)
+    for port, gateway_port in zip(ports, [gateway, 0, 0], strict=True):
+        node = start("apus", "--http-port", 0, "--gateway-port", gateway_port, port=port, start=False, cluster=True)
+        node.options.insert(0, str(folder / "apus.conf"))
+        node.start()
+
+    for name, other in ("jobs", 1), ("web", 8):
+        (url,) = re.findall(rf"redis://{name}:\S+\d", done.stdout)
+        password = (folder / f"{name}-password").read_text().strip()
+        with redis.from_url(url.replace("PASSWORD@HOST:9000", f"{password}@127.0.0.1:{gateway}")) as client:
+            wait_for(lambda client=client: is_served(client), 60, 0.2)
+            assert client.pipeline().incr("a").incr("b").execute() == [2, 3]
+            assert client.eval("return redis.call('GET', 'c')", 0) == b"3"
+            assert sorted(client.scan_iter()) == [b"a", b"b", b"c"]
+            for words in ["SELECT", 0], ["SELECT", other], ["MOVE", "a", other], ["FLUSHALL"], ["CONFIG", "GET", "*"]:
+                with pytest.raises(redis.exceptions.NoPermissionError):
+                    client.execute_command(*words)
+            with pytest.raises(redis.ResponseError, match="ACL|permissions"):
+                client.eval(f"redis.call('SELECT', {other}) return redis.call('GET', 'a')", 0)
+            assert client.flushdb()
+        with Wire(("127.0.0.1", gateway)) as wire:
+            assert "NOPERM" in str(wire.pipeline([("AUTH", name, password), ("GET", "a")])[1])
+
+
+def is_served(client):
+    with contextlib.suppress(redis.RedisError):
+        return client.mset({"a": 1, "b": 2, "c": 3})
+
+
+def test_the_chart_and_compose_have_the_same_settings(tmp_path):
+    """Tests/packaging compares the arguments of the chart with its file recommended.yaml."""
+    listed = re.findall(r'name: (\S+), value: "(.*)"', (ROOT / "deploy/helm/apus/recommended.yaml").read_text())
+    words = re.findall(r'(?m)^    - "?(.*?)"?$', (ROOT / "deploy/compose.yaml").read_text())
+    compose = {name[2:]: value for name, value in pairwise(words) if name.startswith("--")}
+    init(tmp_path / "full", "--tls")
+    init(tmp_path / "small", "--replicas", 1)
+    full, small = (
+        dict(re.findall(r"(?m)^([a-z-]+) (.*)", contents(tmp_path / name)["apus.conf"])) for name in ("full", "small")
+    )
+    server_defaults = {"cluster-voters": "primaries", "replica-write-quorum": "0"}
+
+    assert ("noeviction-databases", "8-15") in listed and set(listed) <= full.items()
+    assert all(small.get(name) == (server_defaults | compose).get(name) for name, _ in listed)
 
 
 @pytest.mark.parametrize(

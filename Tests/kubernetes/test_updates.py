@@ -281,10 +281,67 @@ def test_a_release_can_go_back_to_the_former_chart(client, server_side):
     assert client.run("kubectl", "get", "statefulset/apus", "-o", "jsonpath={.spec.updateStrategy.type}") == "OnDelete"
 
 
-def timeout_and_voters(client):
-    """The last values among the arguments of the pods. None leaves the default of the server."""
+def test_the_guard_refuses_a_cluster_that_it_would_not_watch(client):
+    namespace = client.run("kubectl", "config", "view", "-o", "jsonpath={..namespace}")
+    text = client.run("helm", "template", "apus", CHART, "--set", "image=old", "--namespace", "elsewhere")
+    assert "does not match" in client.run("kubectl", "apply", "-n", namespace, "-f", "-", text=text, check=False)
+
+    # Kustomize changes the namespace of the objects, but not that in the bindings.
+    moved = text.replace('  namespace: "elsewhere"', f'  namespace: "{namespace}"')
+    trial = "kubectl", "apply", "--dry-run=server", "-f", "-"
+    wait_for(lambda: f"--namespace {namespace}" in client.run(*trial, text=moved, check=False), 30, 0.5)
+    assert images(client) == []
+
+
+def test_the_guard_keeps_the_data_of_missing_pods_until_its_rule_is_lifted(client):
+    install(client, "old", "--set", "nodes=8")
+    expect_images(client, ["old"] * 8)
+    wait_for_guard(client)
+    # A pod without the label does not count, and its name prevents a replacement.
+    client.run("kubectl", "label", "pods", "apus-6", "apus-7", "app.kubernetes.io/name-")
+    shrink = "kubectl", "scale", "statefulset/apus", "--replicas=6", "--dry-run=server"
+
+    wait_for(lambda: "A pod is missing" in client.run(*shrink, check=False), 30, 0.5)
+    with pytest.raises(AssertionError, match="A pod is missing") as refusal:
+        install(client, "old", "--set", "nodes=6")
+
+    client.run(*str(refusal.value).split("`")[1].split())
+    wait_for(lambda: "scaled" in client.run(*shrink, check=False), 30, 0.5)
+
+
+def pod_options(client):
+    """The last values among the arguments of the pods."""
     path = "jsonpath={.spec.template.spec.containers[0].args}"
-    options = dict(pairwise(json.loads(client.run("kubectl", "get", "statefulset/apus", "-o", path))))
+    words = json.loads(client.run("kubectl", "get", "statefulset/apus", "-o", path))
+    return {name: value for name, value in pairwise(words) if name.startswith("--")}
+
+
+@pytest.mark.parametrize("commit", ["85f0ae46", "6e799059"], ids=["chart 1.1.0", "chart 1.2.0"])
+def test_a_release_keeps_its_placement_and_all_other_settings(client, tmp_path, commit):
+    client.run("git", "-C", ROOT, "archive", "--output", tmp_path / "chart.tar", f"{commit}:deploy/helm/apus")
+    shutil.unpack_archive(tmp_path / "chart.tar", tmp_path / "apus")
+    client.run("helm", "install", "apus", tmp_path / "apus", "--set", "image=old", *TWO_REPLICAS)
+    before = pod_options(client)
+
+    for option in "--reuse-values", "--reset-then-reuse-values":
+        install(client, "new", option)
+        assert pod_options(client) == before
+
+    client.run("helm", "rollback", "apus", "1")
+    assert pod_options(client) == before
+
+
+def test_a_new_release_keeps_its_databases_for_queues(client):
+    install(client, "old")
+
+    install(client, "new", "--set", "config.cache-databases=9")
+
+    assert [pod_options(client)[f"--{kind}-databases"] for kind in ("single-shard", "noeviction")] == ["8-15"] * 2
+
+
+def timeout_and_voters(client):
+    """None leaves the default of the server."""
+    options = pod_options(client)
     return options.get("--cluster-node-timeout"), options.get("--cluster-voters")
 
 

@@ -100,6 +100,46 @@ def test_a_new_cluster_gets_a_node_timeout_and_voters_unless_config_has_them(val
     assert [value for name, value in pairs if name == "--cluster-voters"] == voters
 
 
+def option_values(name, *options):
+    (container,) = objects(*options)["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    return [value for option, value in pairwise(container["args"]) if option == f"--{name}"]
+
+
+def test_a_new_cluster_gets_the_settings_of_apus_init():
+    """test_init.py compares recommended.yaml with the file that `apus init` writes."""
+    listed = {(f"--{each['name']}", each["value"]) for each in json.loads(run("yq", ".", CHART / "recommended.yaml"))}
+    (container,) = objects(*ALL_VALUES)["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+
+    assert ("--single-shard-databases", "8-15") in listed and listed <= set(pairwise(container["args"]))
+
+
+@pytest.mark.parametrize(
+    "config, name, values",
+    [
+        ({"noeviction-databases": ["8", 9, "12-13"]}, "noeviction-databases", ["8 9 12-13"]),
+        ({"noeviction-databases": []}, "noeviction-databases", []),
+        ({"single-shard-databases": ""}, "single-shard-databases", [""]),
+        ({"http-hosts": ["a", "b"]}, "http-hosts", ["a b"]),
+        ({"tls-cluster-names": ["a", "b"]}, "tls-cluster-names", ["a b"]),
+        ({"maxmemory-policy": ["allkeys-lru"]}, "maxmemory-policy", ["allkeys-lru"]),
+        ({"save": ["900 1", "60 100"]}, "save", ["900 1", "60 100"]),
+        ({"cache-databases": ["0-9", 12]}, "noeviction-databases", ["10 11 13 14 15"]),
+        ({"cache-databases": "0-15"}, "single-shard-databases", []),
+        ({"cluster-databases": 10}, "single-shard-databases", ["8 9"]),
+    ],
+    ids=str,
+)
+def test_config_loses_no_item_and_leaves_fitting_queues(config, name, values):
+    assert option_values(name, "--set-json", f"config={json.dumps(config)}") == values
+
+
+def test_the_objects_name_the_namespace_that_the_guard_watches():
+    found = objects(*ALL_VALUES, "--set", "metrics.podMonitor.enabled=true")
+
+    assert {each["metadata"].get("namespace") for kind, each in found.items() if "Admission" not in kind} == {"shop"}
+    assert "needs Kubernetes 1.30" in render("--kube-version", "1.29.5", check=False)
+
+
 def test_helm_finds_no_fault():
     run(*HELM, "lint", "--strict", CHART)
     run(*HELM, "lint", "--strict", CHART, *ALL_VALUES, "--set", "image=apus,metrics.podMonitor.enabled=true")
@@ -129,6 +169,8 @@ def test_users_and_renamed_commands_get_an_argument_for_each_word(tmp_path):
         ("maxmemory=4gb", "does not fit into a pod with 1Gi"),
         ("resources.limits.memory=0.5Gi", "does not fit into a pod with 0.5Gi"),
         ("config.maxmemory-polcy=noeviction", "unknown directive maxmemory-polcy"),
+        ("config.maxmemory-policy={allkeys-lru,noeviction}", "only the last item would count"),
+        ("podLabels.apus/removed=yes", "does not protect such pods"),
         ("nodes=3", "singleShard=true and replicasPerShard=2"),
         ("serviceAccount.annotations.role=archive", "needs serviceAccount.create"),
         ("replicasPerShard=2", "Three shards need 9 nodes"),

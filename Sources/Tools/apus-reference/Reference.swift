@@ -8,7 +8,7 @@ internal import Foundation
 struct Reference: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "apus-reference",
-        abstract: "Writes the reference pages and the sample configuration."
+        abstract: "Writes the reference pages, the sample configuration, and the settings of the chart and Compose."
     )
 
     @Flag(help: "Writes nothing, and fails if a file is out of date.")
@@ -20,6 +20,8 @@ struct Reference: ParsableCommand {
             "docs/configuration.md": try DirectiveReference().page,
             "docs/commands.md": CommandReference().page,
             "docs/metrics.md": MetricReference().page,
+            "deploy/helm/apus/recommended.yaml": DeploymentReference.chartSettings,
+            DeploymentReference.composePath: try DeploymentReference.compose(),
         ]
         let outdated = files.filter { (try? String(contentsOfFile: $0.key, encoding: .utf8)) != $0.value }
         if check, !outdated.isEmpty {

@@ -25,10 +25,11 @@ storage:
   size: 4Gi
   className: ""
 # Further directives of docs/configuration.md, such as `maxmemory-policy: allkeys-lru`. They override those of the chart.
-# A list repeats a directive, as in `user: ["app on #SHA256_OF_THE_PASSWORD ~* &* +@all -@admin", …]`.
+# A list repeats a directive whose lines add up, as in `user: ["app on #SHA256_OF_THE_PASSWORD ~* &* +@all -@admin", …]`.
+# It becomes one line for a directive with several words, as in `noeviction-databases: [3, 8-15]`. Other lists are refused.
 # $(NAME) stands for a variable of `extraEnv`.
-# A new release gets `cluster-node-timeout: 3000`, and with two or more replicas per shard `cluster-voters: all`. `helm upgrade`
-# changes neither. For an existing cluster under Argo CD or `helm template`, set both here (docs/install.md).
+# The chart has the settings of recommended.yaml. Only a new release gets those with `isForNewClusters`, and `helm upgrade` does
+# not change them. For an existing cluster under Argo CD or `helm template`, set its present values here (docs/install.md).
 config: {}
 # Refuses an unknown directive, and a `maxmemory` that does not fit into `resources`.
 checkSettings: true

@@ -1,17 +1,10 @@
 {{/* The options of a node. None depends on `nodes`, so a cluster grows without restarts. */}}
 {{- define "apus.arguments" -}}
 {{- $cluster := include "apus.name" . -}}
-- --cluster-enabled
-- "yes"
-- --cluster-autopilot
-- "yes"
-- --cluster-autopilot-nodes
-- {{ include "apus.leastNodes" . | quote }}
-- --cluster-autopilot-replicas
-- {{ quote .Values.replicasPerShard }}
-{{- if ge (int .Values.replicasPerShard) 2 }}
-- --replica-write-quorum
-- "1"
+{{- /* The recommended settings. `config` overrides them below, or takes the place of those that the release has recorded. */}}
+{{- range $name, $value := include "apus.recommended" (list . false) | mustFromJson }}
+- --{{ $name }}
+- {{ quote $value }}
 {{- end }}
 {{- range $name, $value := include "apus.installedDefaults" . | mustFromJson }}
 {{- $isSetBelow := or (hasKey $.Values.config $name) (and $.Values.singleShard (eq $name "cluster-voters")) }}
@@ -20,6 +13,10 @@
 - {{ quote $value }}
 {{- end }}
 {{- end }}
+- --cluster-autopilot-nodes
+- {{ include "apus.leastNodes" . | quote }}
+- --cluster-autopilot-replicas
+- {{ quote .Values.replicasPerShard }}
 {{- if .Values.singleShard }}
 - --cluster-allow-cross-slot
 - "yes"
@@ -28,9 +25,6 @@
 - --cluster-databases
 - "16"
 {{- end }}
-# One lost shard does not stop the others.
-- --cluster-require-full-coverage
-- "no"
 - --cluster-seeds
 -{{ range until (int (min 6 (include "apus.leastNodes" .))) }} {{ $cluster }}-{{ . }}.{{ $cluster }}:6379{{ end }}
 - --cluster-secret
@@ -47,8 +41,6 @@
 - $(REDISCLI_AUTH)
 - --masterauth
 - $(REDISCLI_AUTH)
-- --appendonly
-- "yes"
 - --gateway{{ if .Values.tls.secret }}-tls{{ end }}-port
 - "6380"
 # The console, /metrics and the probes.
@@ -56,9 +48,6 @@
 - "8080"
 - --http-bind
 - "* -::*"
-# A primary hands its slots to its replica before it ends.
-- --shutdown-on-sigterm
-- failover
 # Keep this well below the memory that the pod requests.
 - --maxmemory
 - {{ quote .Values.maxmemory }}
@@ -73,14 +62,8 @@
 - /etc/apus/tls/tls.key
 - --tls-ca-cert-file
 - /etc/apus/tls/ca.crt
-- --tls-cluster
-- "yes"
-- --tls-replication
-- "yes"
 - --tls-auth-clients
 - {{ ternary "yes" "no" .Values.tls.clientCertificates | quote }}
-- --tls-auto-reload-interval
-- "60"
 {{- end }}
 {{- if .Values.metrics.secret }}
 - --user
@@ -112,7 +95,14 @@
 - {{ quote .Values.tier.size }}
 {{- end }}
 {{- range $name, $values := .Values.config }}
-{{- range $value := ternary $values (list $values) (kindIs "slice" $values) }}
+{{- $lines := ternary $values (list $values) (kindIs "slice" $values) }}
+{{- if and (gt (len $lines) 1) (not (has $name (include "apus.repeatedDirectives" $ | splitList " "))) }}
+{{- if not (has $name (include "apus.joinedDirectives" $ | splitList " ")) }}
+{{- fail (printf "config.%s has a list, but the directive takes one value, so only the last item would count. Write one value." $name) }}
+{{- end }}
+{{- $lines = list (join " " $lines | trim) }}
+{{- end }}
+{{- range $value := $lines }}
 - --{{ $name }}
 {{- /* YAML reads `yes` as true, and Helm would print a million as 1e+06. */}}
 {{- if kindIs "bool" $value }}
@@ -129,6 +119,17 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* The directives whose lines add up. A second line of any other replaces the first. */}}
+{{- define "apus.repeatedDirectives" -}}
+user role rename-command include loadmodule save database-maxmemory client-output-buffer-limit
+{{- end }}
+
+{{/* The directives whose one line has several words. */}}
+{{- define "apus.joinedDirectives" -}}
+noeviction-databases cache-databases single-shard-databases bind http-bind http-hosts cluster-seeds priority-subnets {{ "" -}}
+tls-cluster-names tls-protocols latency-tracking-info-percentiles oom-score-adj-values shutdown-on-sigterm shutdown-on-sigint
 {{- end }}
 
 {{/* Kubernetes turns $$ into $. It still replaces $(NAME) with a variable of the pod. */}}

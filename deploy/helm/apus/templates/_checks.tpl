@@ -27,7 +27,19 @@
 {{- fail "metrics.podMonitor needs metrics.secret." }}
 {{- end }}
 {{- if .Values.checkSettings }}{{ include "apus.checkSettings" . }}{{ end }}
-{{- if .Values.guard.enabled }}{{ include "apus.checkFirstGuardedUpdate" . }}{{ end }}
+{{- if .Values.guard.enabled }}{{ include "apus.checkGuard" . }}{{ include "apus.checkFirstGuardedUpdate" . }}{{ end }}
+{{- end }}
+
+{{/* In these cases, updates would be automatic, and nothing would hold them. */}}
+{{- define "apus.checkGuard" -}}
+{{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version }}
+{{- fail (printf "The guard needs Kubernetes 1.30, not %s. Set guard.enabled=false, or give `helm template` the right --kube-version." .Capabilities.KubeVersion.Version) }}
+{{- end }}
+{{- range $name := list "podLabels" "commonLabels" }}
+{{- if hasKey (get $.Values $name | default dict) "apus/removed" }}
+{{- fail (printf "%s must not have apus/removed, because the guard does not protect such pods. Label single pods with kubectl." $name) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "apus.checkSettings" -}}

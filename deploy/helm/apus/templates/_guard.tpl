@@ -25,12 +25,7 @@ validations:
 {{/* The StatefulSet only gives up pods that are labelled as removed. The label ends with its pod, so it permits one change. */}}
 {{- define "apus.guard.shards-stay" -}}
 paramKind: {apiVersion: v1, kind: Pod}
-matchConstraints:
-  resourceRules:
-    - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, statefulsets/scale], resourceNames: [{{ . }}]}
-matchConditions:
-  - name: shrinks
-    expression: object.spec.?replicas.orValue(0) < oldObject.spec.?replicas.orValue(0)
+{{ include "apus.guard.shrinks" . }}
 validations:
   - expression: >-
       !params.metadata.name.matches('^{{ . }}-[0-9]+$') || {{ include "apus.guard.isRemoved" "params" }} ||
@@ -39,6 +34,41 @@ validations:
       'This change would delete ' + params.metadata.name + ', which may have data. Keep nodes=' + string(oldObject.spec.replicas) +
       ', or take the node out with `apus cluster remove` and run: kubectl label pod ' + params.metadata.name +
       ' apus/removed=true --namespace ' + request.namespace
+{{- end }}
+
+{{/* The rule above does not see a missing pod, whose volume may have data. This rule has no `params`, so it always runs. */}}
+{{- define "apus.guard.pods-exist" -}}
+{{ include "apus.guard.shrinks" . }}
+validations:
+  - expression: oldObject.?status.?replicas.orValue(0) >= oldObject.spec.replicas
+    messageExpression: >-
+      'A pod is missing, and this change may give up its data. Keep nodes=' + string(oldObject.spec.replicas) +
+      ' until all pods exist. If the missing pods have never run, lift this rule until the next upgrade with ' +
+      '`kubectl delete validatingadmissionpolicybinding pods-exist.{{ . }}.' + request.namespace + '.apus`.'
+{{- end }}
+
+{{/* The other rules watch one name in one namespace. A tool such as Kustomize can change both. This rule takes both as a list. */}}
+{{- define "apus.guard.in-place" -}}
+matchConstraints:
+  resourceRules:
+    - {apiGroups: [apps], apiVersions: [v1], operations: [CREATE, UPDATE], resources: [statefulsets]}
+matchConditions:
+  - name: of-this-release
+    expression: object.metadata.?annotations[?'apus/guarded-as'].orValue('') == '{{ join "." . }}' && !has(object.metadata.deletionTimestamp)
+validations:
+  - expression: object.metadata.name == '{{ first . }}' && request.namespace == '{{ last . }}'
+    messageExpression: >-
+      'The guard watches {{ first . }} in the namespace {{ last . }}. Render the chart with: --namespace ' + request.namespace +
+      ' --set fullnameOverride=' + object.metadata.name
+{{- end }}
+
+{{- define "apus.guard.shrinks" -}}
+matchConstraints:
+  resourceRules:
+    - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets, statefulsets/scale], resourceNames: [{{ . }}]}
+matchConditions:
+  - name: shrinks
+    expression: object.spec.?replicas.orValue(0) < oldObject.spec.?replicas.orValue(0)
 {{- end }}
 
 {{/* Matches when the controller deletes a running member. People may delete pods, and evictions obey the budget. */}}
@@ -51,7 +81,7 @@ matchConstraints:
 matchConditions:
   - name: by-the-controller
     expression: >-
-      request.userInfo.username in ['system:serviceaccount:kube-system:statefulset-controller', 'system:kube-controller-manager']
+      request.userInfo.username.matches('(^|:)(statefulset-controller|kube-controller-manager)$')
   - name: running-member
     expression: >-
       oldObject.metadata.name.matches('^{{ . }}-[0-9]+$') && !({{ include "apus.guard.isRemoved" "oldObject" }}) &&

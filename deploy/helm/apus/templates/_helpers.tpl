@@ -10,6 +10,13 @@
 {{- end }}
 {{- end }}
 
+{{/* The guard watches one namespace. If the objects name it, kubectl refuses to put them into another. */}}
+{{- define "apus.namespace" -}}
+{{- if (.Values.guard).enabled }}
+  namespace: {{ quote .Release.Namespace }}
+{{- end }}
+{{- end }}
+
 {{/* Kubernetes refuses to change the selector of an existing StatefulSet. */}}
 {{- define "apus.selector" -}}
 {app.kubernetes.io/name: {{ include "apus.name" . }}}
@@ -35,10 +42,46 @@ because users delete the StatefulSet to change `storage`. A Service without the 
 {{- with lookup "v1" "Service" .Release.Namespace (include "apus.name" .) }}
 {{- dig "metadata" "annotations" "apus/installed-defaults" "{}" . }}
 {{- else }}
-{{- $defaults := dict "cluster-node-timeout" "3000" }}
-{{- if ge (int .Values.replicasPerShard) 2 }}{{ $_ := set $defaults "cluster-voters" "all" }}{{ end }}
-{{- toJson $defaults }}
+{{- include "apus.recommended" (list . true) }}
 {{- end }}
+{{- end }}
+
+{{/*
+The settings of recommended.yaml that fit the values, as JSON. Takes the context, and whether to give those that only a new cluster
+gets, or the others. As with `apus init`, a cache is no database for queues. Neither is a database that the nodes lack.
+*/}}
+{{- define "apus.recommended" -}}
+{{- $top := first . }}
+{{- $values := $top.Values }}
+{{- $holds := dict "always" true "twoReplicas" (ge (int $values.replicasPerShard) 2) "severalShards" (not $values.singleShard) "tls" $values.tls.secret }}
+{{- $config := $values.config | default dict }}
+{{- $caches := include "apus.databases" (get $config "cache-databases") | mustFromJson }}
+{{- $settings := dict }}
+{{- range $top.Files.Get "recommended.yaml" | required "The chart lacks its file recommended.yaml." | fromYamlArray }}
+{{- if and (get $holds .condition) (eq .isForNewClusters (last $)) }}
+{{- $value := .value }}
+{{- if hasSuffix "-databases" .name }}
+{{- $all := include "apus.databases" $value | mustFromJson }}
+{{- $queues := list }}
+{{- range $all }}
+{{- if and (not (has . $caches)) (lt (int .) (int (get $config "cluster-databases") | default 16)) }}{{ $queues = append $queues . }}{{ end }}
+{{- end }}
+{{- if ne (len $queues) (len $all) }}{{ $value = join " " $queues }}{{ end }}
+{{- end }}
+{{- if $value }}{{ $_ := set $settings .name $value }}{{ end }}
+{{- end }}
+{{- end }}
+{{- toJson $settings }}
+{{- end }}
+
+{{/* The numbers below 64 in a list of databases such as `1 8-15`, as JSON. */}}
+{{- define "apus.databases" -}}
+{{- $numbers := list }}
+{{- range regexFindAll "[0-9]+(-[0-9]+)?" (toString .) -1 }}
+{{- $ends := splitList "-" . }}
+{{- $numbers = concat $numbers (untilStep (atoi (first $ends)) (int (min 64 (add1 (atoi (last $ends))))) 1) }}
+{{- end }}
+{{- toJson $numbers }}
 {{- end }}
 
 {{- define "apus.serviceAccount" -}}

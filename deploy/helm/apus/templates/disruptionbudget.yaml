@@ -4,6 +4,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  {{- include "apus.namespace" . }}
   labels: {{ include "apus.labels" (list . dict) }}
 spec:
   maxUnavailable: 1

@@ -1,7 +1,7 @@
 {{- /* The API server enforces the rules of _guard.tpl, so they hold for every tool that applies the chart. */}}
 {{- if .Values.guard.enabled }}
 {{- $name := include "apus.name" . }}
-{{- range $rule := list "pods-ready" "pods-present" "shards-stay" }}
+{{- range $rule := list "pods-ready" "pods-present" "shards-stay" "pods-exist" "in-place" }}
 {{- $policy := printf "%s.%s.%s.apus" $rule $name $.Release.Namespace }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -17,7 +17,8 @@ metadata:
     helm.sh/resource-policy: keep
     {{- end }}
 spec:
-  {{- include (print "apus.guard." $rule) $name | nindent 2 }}
+  {{- $spec := include (print "apus.guard." $rule) (ternary (list $name $.Release.Namespace) $name (eq $rule "in-place")) }}
+  {{- $spec | nindent 2 }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -29,12 +30,17 @@ metadata:
 spec:
   policyName: {{ $policy }}
   validationActions: [Deny]
+  {{- if ne $rule "in-place" }}
   matchResources:
     namespaceSelector:
       matchLabels: {kubernetes.io/metadata.name: {{ quote $.Release.Namespace }}}
+  {{- end }}
+  {{- if hasPrefix "paramKind" $spec }}
   paramRef:
     selector:
       matchLabels: {{ include "apus.selector" $ }}
+    # With Deny, nobody could repair a StatefulSet without pods, or delete its last pods. The rule pods-exist covers missing pods.
     parameterNotFoundAction: Allow
+  {{- end }}
 {{- end }}
 {{- end }}

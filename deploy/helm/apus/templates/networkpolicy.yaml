@@ -3,6 +3,7 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ include "apus.name" . }}
+  {{- include "apus.namespace" . }}
   labels: {{ include "apus.labels" (list . dict) }}
 spec:
   podSelector:

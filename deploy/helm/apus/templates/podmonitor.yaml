@@ -4,6 +4,7 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ $name }}
+  {{- include "apus.namespace" . }}
   labels: {{ include "apus.labels" (list . .Values.metrics.podMonitor.labels) }}
 spec:
   selector:

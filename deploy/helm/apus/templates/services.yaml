@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-gateway
+  {{- include "apus.namespace" . }}
   labels: {{ include "apus.labels" (list . dict) }}
   {{- with .Values.gateway.annotations }}
   annotations: {{ toJson . }}
@@ -22,6 +23,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-client
+  {{- include "apus.namespace" . }}
   labels: {{ include "apus.labels" (list . dict) }}
 spec:
   selector: {{ include "apus.selector" . }}
@@ -33,9 +35,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
+  {{- include "apus.namespace" . }}
   labels: {{ include "apus.labels" (list . dict) }}
   annotations:
-    # `helm upgrade` reads this, so that the cluster keeps its node timeout and its voters.
+    # `helm upgrade` reads this, so that the cluster keeps the settings that it got when it was new.
     apus/installed-defaults: {{ include "apus.installedDefaults" . | quote }}
 spec:
   clusterIP: None

@@ -5,7 +5,13 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  {{- include "apus.namespace" . }}
   labels: {{ include "apus.labels" (list . dict) }}
+  {{- if .Values.guard.enabled }}
+  annotations:
+    # The guard refuses this StatefulSet under another name or in another namespace, where it would not watch it.
+    apus/guarded-as: {{ $name }}.{{ .Release.Namespace }}
+  {{- end }}
 spec:
   serviceName: {{ $name }}
   # Further pods become new shards. Before you lower this, remove the last pods with `apus cluster remove`.
@@ -76,7 +82,7 @@ spec:
           imagePullPolicy: {{ . }}
           {{- end }}
           args:
-            {{- include "apus.arguments" . | nindent 12 }}
+            {{- include "apus.arguments" . | trim | nindent 12 }}
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

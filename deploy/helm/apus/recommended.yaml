@@ -1,0 +1,16 @@
+# `swift run apus-reference` generates these settings from the list of `apus init`.
+- {name: cluster-enabled, value: "yes", condition: always, isForNewClusters: false}
+- {name: cluster-autopilot, value: "yes", condition: always, isForNewClusters: false}
+- {name: shutdown-on-sigterm, value: "failover", condition: always, isForNewClusters: false}
+- {name: cluster-node-timeout, value: "3000", condition: always, isForNewClusters: true}
+- {name: cluster-voters, value: "all", condition: twoReplicas, isForNewClusters: true}
+- {name: cluster-require-full-coverage, value: "no", condition: always, isForNewClusters: false}
+- {name: replica-write-quorum, value: "1", condition: twoReplicas, isForNewClusters: false}
+- {name: appendonly, value: "yes", condition: always, isForNewClusters: false}
+- {name: single-shard-databases, value: "8-15", condition: severalShards, isForNewClusters: true}
+- {name: noeviction-databases, value: "8-15", condition: always, isForNewClusters: true}
+- {name: compatible-version, value: "8.8", condition: always, isForNewClusters: true}
+- {name: rdb-min-version, value: "10", condition: always, isForNewClusters: true}
+- {name: tls-cluster, value: "yes", condition: tls, isForNewClusters: false}
+- {name: tls-replication, value: "yes", condition: tls, isForNewClusters: false}
+- {name: tls-auto-reload-interval, value: "10", condition: tls, isForNewClusters: false}
