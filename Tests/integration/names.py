@@ -12,7 +12,7 @@ SOURCE = """
 #include <string.h>
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **found) {
-    int (*real)(const char *, const char *, const struct addrinfo *, struct addrinfo **) = dlsym(RTLD_NEXT, "getaddrinfo");
+    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
     struct addrinfo numeric = hints ? *hints : (struct addrinfo){0};
     numeric.ai_flags |= AI_NUMERICHOST;
     char address[32];

@@ -207,6 +207,8 @@ def test_each_program_has_only_its_databases(start, tmp_path):
             for words in ["SELECT", 0], ["SELECT", other], ["MOVE", "a", other], ["FLUSHALL"], ["CONFIG", "GET", "*"]:
                 with pytest.raises(redis.exceptions.NoPermissionError):
                     client.execute_command(*words)
+            with pytest.raises(redis.exceptions.NoPermissionError):
+                client.execute_command("FT.DROPINDEX", "of-database-0")
             with pytest.raises(redis.ResponseError, match="ACL|permissions"):
                 client.eval(f"redis.call('SELECT', {other}) return redis.call('GET', 'a')", 0)
             assert client.flushdb()

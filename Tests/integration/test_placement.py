@@ -184,6 +184,31 @@ class TestChanges:
 
 
 @pytest.mark.not_in_sample
+def test_spread_keys_stay_when_all_nodes_restart_with_the_databases_for_queues(start):
+    """Compose and `helm template` give an existing cluster the settings of a new one."""
+    cluster = Cluster([start_member(start, "--appendonly", "yes") for _ in range(3)])
+    fill(connect(cluster, 8, cluster.primaries[2]))
+    sizes = [size(node, 8) for node in cluster.nodes]
+    cluster.connections.close()
+
+    for node in cluster.nodes:
+        node.stop()
+        node.options += [f"--{NAME}", "8-15"]
+    for node in cluster.nodes:
+        node.start()
+    wait_for_cluster(cluster.nodes)
+
+    wait_for_value([""] * 3, lambda: [rule(node) for node in cluster.nodes])
+    wait_for(lambda: all("outdated-placement" in node.info()["cluster_findings"] for node in cluster.nodes))
+    assert (
+        all(sizes)
+        and [size(node, 8) for node in cluster.nodes] == sizes
+        and has_all(connect(cluster, 8, cluster.primaries[2]))
+    )
+    cluster.connections.close()
+
+
+@pytest.mark.not_in_sample
 def test_the_data_decide_after_a_restart_and_a_new_node_follows(start, workers):
     cluster = Cluster([start_member(start, "--appendonly", "yes", workers=workers) for _ in range(3)])
     owner, wire = cluster.primaries[0], connect(cluster, 8, cluster.primaries[2])

@@ -110,7 +110,7 @@ struct Init: ParsableCommand {
         let programs = try programs()
         let users =
             [("admin", "~* &* +@all"), ("app", Self.programRights), ("metrics", "+metrics")]
-            + programs.map { ($0.name, "\(Self.programRights) db=\($0.databases)") }
+            + programs.map { ($0.name, Self.rights(in: $0.databases)) }
         let passwords = users.map { _ in randomID() }
         let userLines = zip(users, passwords).map { "user \($0.0) on >\($1) \($0.1)" }
         var files = ["apus.conf": try text(in: folder, userLines), "cluster-secret": randomID() + randomID()]
@@ -132,7 +132,7 @@ struct Init: ParsableCommand {
         let start = "apus server \(shellWord("\(folder)/apus.conf")) --dir ."
         print("Start \(nodes ?? leastNodes) nodes with `\(start)`, each in an empty folder of its own.")
         for (name, databases) in programs {
-            let url = "redis\(tls ? "s" : "")://\(name):PASSWORD@HOST:\(port + 2000)/\(databases.prefix { $0 != "," })"
+            let url = "redis\(tls ? "s" : "")://\(name):PASSWORD@HOST:\(port + 2000)/\(databases[0])"
             print("The program \(name) connects to \(url), with the password in \(name)-password.")
         }
         if !httpBind.isEmpty {
@@ -151,8 +151,8 @@ struct Init: ParsableCommand {
         }
     }
 
-    /// The users of --app, with their databases in the form of the rule `db=`.
-    private func programs() throws -> [(name: String, databases: String)] {
+    /// The users of --app, each with at least one database.
+    private func programs() throws -> [(name: String, databases: [Int])] {
         var taken: Set = ["default", "admin", "app", "metrics", "replica"]
         return try app.map { text in
             let name = String(text.prefix { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) })
@@ -168,8 +168,13 @@ struct Init: ParsableCommand {
                     "--app cannot make a second user \(name). Choose another name, or list its databases, as in jobs:8,9."
                 )
             }
-            return (name, numbers.map { "\($0)" }.joined(separator: ","))
+            return (name, numbers)
         }
+    }
+
+    /// The search indexes cover database 0, but a client can drop them from any database.
+    private static func rights(in databases: [Int]) -> String {
+        "\(programRights)\(databases.contains(0) ? "" : " -@search") db=\(databases.map { "\($0)" }.joined(separator: ","))"
     }
 
     /// Returns nil unless the text names some databases of the gateway.
@@ -183,10 +188,8 @@ struct Init: ParsableCommand {
     /// The hosts of the seeds and of --http-host, and further ones.
     private func hosts(besides further: [String]) throws -> HostList {
         let seeds = try HostList(addresses.map { String($0.prefix { $0 != "@" }) }, option: "--seeds").hosts
-        return try HostList(
-            further + seeds.union(HostList(httpHost, option: "--http-host").hosts),
-            option: "--tls-host"
-        )
+        let scraped = try HostList(httpHost, option: "--http-host").hosts
+        return try HostList(further + seeds + scraped, option: "--tls-host")
     }
 
     private func certificates(for hosts: Set<String>) throws -> [String: String] {
@@ -214,8 +217,7 @@ struct Init: ParsableCommand {
 
     private func httpLines() throws -> String {
         guard !httpBind.isEmpty else {
-            return
-                "# The console and /metrics listen only on this machine, unless you set `http-bind` and `http-hosts`."
+            return "# The console and /metrics serve other machines only with `http-bind` and `http-hosts`."
         }
         let words = httpBind.flatMap { $0.split { $0 == "," || $0 == " " } }.map { String($0.drop { $0 == "-" }) }
         let given = words.map { ["*": "0.0.0.0", "::*": "::"][$0] ?? $0 }.compactMap(IPAddress.canonical)
@@ -241,8 +243,7 @@ struct Init: ParsableCommand {
     private var recommendedLines: String {
         let caches = caches ?? []
         let queues = RecommendedSetting.queues.filter { !caches.contains($0) }
-        let protected =
-            cache || caches.isEmpty ? queues : (0..<DatabaseCounts.ofGateway).filter { !caches.contains($0) }
+        let protected = (cache || caches.isEmpty ? [] : (0..<8).filter { !caches.contains($0) }) + queues
         let own = ["single-shard-databases": Self.list(queues), "noeviction-databases": Self.list(protected)]
         return RecommendedSetting.all.compactMap { setting in
             let holds = [.twoReplicas: replicas >= 2, .tls: tls][setting.condition] ?? true
