@@ -33,20 +33,47 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a sick disk or stalls ({{ $labels.kind }}). Run apus cluster check."
       - alert: ApusSlowCommands
-        # More than 1 % of the calls take over 16 ms.
+        # More than 1 % of the calls take over 16 ms. On a quiet node, most calls are those of tools, which do not count.
         expr: >-
-          sum without (cmd, le) (rate(redis_commands_latencies_usec_bucket{job="apus", le=~"16384(.0)?"}[5m]))
-          / sum without (cmd) (rate(redis_commands_latencies_usec_count{job="apus"}[5m])) < 0.99
+          sum without (cmd, le) (rate(redis_commands_latencies_usec_bucket{job="apus", le=~"16384(.0)?", cmd!~"metrics|info|cluster.*"}[5m]))
+          / sum without (cmd) (rate(redis_commands_latencies_usec_count{job="apus", cmd!~"metrics|info|cluster.*"}[5m])) < 0.99
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Many commands of {{ $labels.instance }} are slow. Read SLOWLOG GET."
+      - alert: ApusSlowRequests
+        # More than 1 % of the requests in one kind of database wait over 131 ms for their replies.
+        expr: >-
+          sum without (le, shard) (rate(apus_request_duration_seconds_bucket{job="apus", port!="forwarded", le="0.131072"}[5m]))
+          / sum without (shard) (rate(apus_request_duration_seconds_count{job="apus"}[5m])) < 0.99
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of {{ $labels.instance }} wait long for replies ({{ $labels.port }} port, {{ $labels.database }} database). Run apus cluster check."
+      - alert: ApusCauseOfSlowness
+        expr: max_over_time(apus_finding{job="apus", kind=~"slow-replicas|slow-disk|slow-requests|contended-keys"}[1m])
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Requests on {{ $labels.instance }} are slow again and again ({{ $labels.kind }}). Run apus cluster check."
+      - alert: ApusLargeKey
+        expr: apus_finding{job="apus", kind="large-key"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has a large key, such as a growing queue. apus cluster check and MEMORY LARGEKEYS name it."
+      - alert: ApusSlowReader
+        expr: apus_finding{job="apus", kind="slow-reader"}
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A client of {{ $labels.instance }} does not read its messages or replies. apus cluster check names it."
       - alert: ApusNearClientLimit
         expr: redis_connected_clients{job="apus"} / redis_max_clients > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} will soon refuse clients. Raise maxclients and the limit of open files."
+          summary: "{{ $labels.instance }} will soon refuse clients. apus cluster check names the program with the most connections."
       - alert: ApusRejectsConnections
         expr: increase(redis_rejected_connections_total{job="apus"}[5m]) > 0
         labels: {severity: warning}

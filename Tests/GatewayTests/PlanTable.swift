@@ -73,7 +73,8 @@ let planTable = [
     function|help function|load function|restore function|stats hello himport|discard himport|discardall
     himport|help himport|prepare hotkeys|get hotkeys|help hotkeys|reset hotkeys|sample hotkeys|start hotkeys|stop
     info json.debug|help lastsave latency|doctor latency|graph latency|help latency|histogram latency|history
-    latency|latest latency|reset lolwut memory|doctor memory|help memory|malloc-stats memory|purge memory|stats
+    latency|latest latency|requests latency|reset lolwut memory|doctor memory|help memory|largekeys memory|malloc-stats
+    memory|purge memory|stats
     metrics module|help module|list monitor multi object|help pfselftest ping psubscribe psync publish
     pubsub|channels pubsub|help pubsub|numpat pubsub|numsub pubsub|shardchannels pubsub|shardnumsub punsubscribe
     quit readonly readwrite replconf replicaof reset role script|debug script|exists script|help script|show

@@ -64,6 +64,48 @@ tests:
         eval_time: 20m
         exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
 
+  - name: ApusSlowRequests
+    interval: 1m
+    input_series:
+      - {series: 'apus_request_duration_seconds_bucket{job="apus", instance="bad", port="gateway", le="0.131072"}', values: 0+980x9}
+      - {series: 'apus_request_duration_seconds_count{job="apus", instance="bad", port="gateway"}', values: 0+1000x9}
+      - {series: 'apus_request_duration_seconds_bucket{job="apus", instance="good", port="gateway", le="0.131072"}', values: 0+995x9}
+      - {series: 'apus_request_duration_seconds_count{job="apus", instance="good", port="gateway"}', values: 0+1000x9}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, port) (ALERTS{alertname="ApusSlowRequests", alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusCauseOfSlowness
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="slow-replicas", severity="warning"}', values: 1x4}
+      - {series: 'apus_finding{job="apus", instance="good", kind="large-key", severity="warning"}', values: 1x4}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusCauseOfSlowness", alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusLargeKey
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="large-key", severity="warning"}', values: 1x6}
+      - {series: 'apus_finding{job="apus", instance="good", kind="slow-reader", severity="warning"}', values: 1x6}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusLargeKey", alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
+  - name: ApusSlowReader
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="slow-reader", severity="warning"}', values: 1x3}
+      - {series: 'apus_finding{job="apus", instance="good", kind="large-key", severity="warning"}', values: 1x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusSlowReader", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
   - name: ApusNearClientLimit
     interval: 1m
     input_series:

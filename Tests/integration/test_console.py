@@ -363,7 +363,7 @@ def test_the_page_of_another_node_has_its_charts_and_settings(pair, browser):
         other.call("GET", "{a}hot")
         browser.click("button", "Hot keys")
         charts = browser.texts(".chart:has(.line) figcaption span")
-        return len(charts) == 5 and "{a}hot" in browser.texts(".report code")
+        return len(charts) == 6 and "{a}hot" in browser.texts(".report code")
 
     wait_for(has_figures, 40, 0.2)
     other.call("CONFIG", "SET", "masterauth", "")
@@ -377,7 +377,7 @@ def test_the_page_of_a_node_shows_what_its_gateway_forwards(start, browser):
     open_map(browser, nodes)
     browser.click(".map a.node", name(entry))
     browser.wait_for(".chart:has(.line)", "Latency")
-    assert len(browser.texts(".chart")) == 6
+    assert len(browser.texts(".chart")) == 7
 
     with Wire((entry.host, ports[1])) as client:
 

@@ -140,6 +140,7 @@ public struct Configuration: Sendable {
     public var watchdogMilliseconds = 0
     public var latencyMonitorThresholdMilliseconds = 0
     public var isLatencyTrackingOn = true
+    public var largeKeyByteCount = 32 << 20
     public var trackingTableMaxKeys = 1_000_000
     public var latencyPercentiles: [Double] = [50, 99, 99.9]
 

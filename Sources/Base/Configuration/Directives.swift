@@ -316,6 +316,8 @@ extension Directive {
             .meaning("The bytes above which a reply enters COMMANDLOG; -1 turns this off."),
         Directive("commandlog-large-reply-max-len", \.largeReplyLogLength, .integer(0...Int.max))
             .meaning("The number of large replies that COMMANDLOG keeps."),
+        Directive("large-key-size", \.largeKeyByteCount, .memory(0...Int.max, stored: Longest.size))
+            .meaning("The memory from which a key is a finding, and in MEMORY LARGEKEYS; 0 turns the search off."),
         Directive("hotkeys-top-k", \.hotKeyCount, .integer(0...1000))
             .meaning("The number of most used keys that HOTKEYS shows; 0 turns the sampling off."),
         Directive("hotkeys-sampling-percentage", \.hotKeySamplingPercent, .integer(1...100))

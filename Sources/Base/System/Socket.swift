@@ -192,6 +192,13 @@ package enum Socket {
         unsafe setsockopt(file, Int32(IPPROTO_TCP), TCP_CONGESTION, name.utf8Start, UInt32(name.utf8CodeUnitCount))
     }
 
+    /// The age of the last bytes that a TCP socket has received, to a few milliseconds. Nil for other sockets.
+    package static func millisecondsSinceInput(_ file: Int32) -> Int64? {
+        var (info, length) = (tcp_info(), socklen_t(MemoryLayout<tcp_info>.size))
+        guard unsafe getsockopt(file, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return nil }
+        return Int64(info.tcpi_last_data_recv)
+    }
+
     /// Blocks until `event`, an error or a hang-up occurs. Fails with ETIMEDOUT after `milliseconds`, and with
     /// ECANCELED if the node ends. A negative time means no limit.
     package static func wait(for event: Int32, of file: Int32, milliseconds: Int32) throws(SystemError) {

@@ -3,7 +3,7 @@
 // A client has one job at a time, and the worker reads no requests from it meanwhile. That bounds its queues, and keeps
 // its replies in order.
 
-internal import ApusCluster
+package import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
@@ -71,6 +71,8 @@ package final class Forwarder {
     var splitCommandNumber: UInt32?
     /// See `RemoteOptions.isRepeated`.
     var repeatsReads = false
+    /// The token of the link that has last brought replies of the job, or that has never brought them.
+    var awaitedLink: Poller.Token = 0
     /// Whether the job waits for keys or replicas.
     package private(set) var isBlocked = false
 
@@ -101,6 +103,7 @@ package final class Forwarder {
         router.client = self
     }
 
+    package var awaitedNode: NodeID? { gateway.node(ofLink: awaitedLink) }
     package var watchesElsewhere: Bool { router.watchesElsewhere }
     /// Whether the selected database is a cache.
     var isInCache: Bool { ShardAccess(gateway.executor).caches.contains(DatabaseMask(session.database)) }
@@ -122,7 +125,7 @@ package final class Forwarder {
         self.job = job
         if !isOfNode { gateway.waitSharing.addBusyClients(1) }
         start = (gateway.executor.host.monotonicNanoseconds, 0)
-        startTime = gateway.now
+        (startTime, awaitedLink) = (gateway.now, 0)
         requestByteCount = byteCount
         gateway.heldByteCount += byteCount
         count(commandCount: commandCount)
@@ -297,8 +300,9 @@ package final class Forwarder {
     /// Notes a write that the executor has run without the gateway.
     func noteOwnWrite() { gateway.topology.map.members.first.map { noteWrite(on: $0.id) } }
 
-    func didReceive(byteCount: Int) {
+    func didReceive(byteCount: Int, over link: Poller.Token?) {
         if job != nil {
+            awaitedLink = link ?? awaitedLink
             replyByteCount += byteCount
             gateway.heldByteCount += byteCount
         }

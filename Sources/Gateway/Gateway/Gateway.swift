@@ -204,6 +204,8 @@ package final class Gateway {
         return link
     }
 
+    func node(ofLink token: Poller.Token) -> NodeID? { outgoingByToken[token]?.node }
+
     private func addLink(to node: NodeID) -> OutgoingLink {
         var own: Multiplexer?
         if node == topology.map.ownID {

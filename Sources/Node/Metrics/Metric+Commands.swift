@@ -62,6 +62,8 @@ extension Metric {
             reading in
             Set(reading.configuration.latencyPercentiles).sorted().map { ($0, reading.percentile($0, of: durations)) }
         }
+        requestDurations
+        requestParts
     }
 
     static let hotKeys = MetricSection("Hotkeys", isDefault: false) {

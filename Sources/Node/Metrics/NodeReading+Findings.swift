@@ -25,10 +25,15 @@ extension NodeReading {
         // A standby is as full as its source makes it.
         let mayFill = takesWrites && !conditions.standby.isOn
         let limited = mayFill && !configuration.databaseLimits.isEmpty ? databaseMemory : []
+        let (symptoms, clientCount) = (node.symptoms.current, node.connectedClientCount)
         let claims: [(FindingKind, Bool)] = [
             (.failingDisk, refusal?.isAboutDisk == true),
             (.failedSave, hasFailedSave && refusal?.isAboutDisk != true),
-            (.slowDisk, isPaused(for: .slowDisk)),
+            (.slowDisk, isPaused(for: .slowDisk) || symptoms.slowParts.contains(.disk)),
+            (.slowReplicas, symptoms.slowParts.contains(.quorum)),
+            (.slowRequests, !symptoms.slowParts.isSubset(of: [.disk, .quorum])),
+            (.slowReader, symptoms.hasSlowReader),
+            (.largeKey, !symptoms.largeKeys.isEmpty),
             (.sickDisk, fitness.contains(.diskStalls) || node.failingDiskParts.contains { $0 != .appendOnlyFile }),
             (.stallingProcess, fitness.contains(.processStalls)),
             (.outOfMemory, takesWrites && isOutOfMemory),
@@ -39,7 +44,8 @@ extension NodeReading {
             (.loading, link == nil && conditions.isLoading),
             (.slowScript, conditions.hasSlowScript),
             (.paused, (isPaused(for: .client) || isPaused(for: .gateway)) || isPaused(for: .shutdown)),
-            (.tooManyClients, node.connectedClientCount >= configuration.maxClients),
+            (.tooManyClients, clientCount >= configuration.maxClients),
+            (.manyClients, (1...max(1, configuration.maxClients / 5)).contains(configuration.maxClients - clientCount)),
             (.staleReplica, conditions.isStale),
             (.divergedReplica, link?.hasDiverged == true),
             (.unlinkedReplica, link?.isUp == false),

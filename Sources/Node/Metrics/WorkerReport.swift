@@ -24,6 +24,8 @@ package final class WorkerReport: Sendable {
     let statistics: CommandStatistics.Snapshot?
     let maintenanceSlices: LatencyDistribution?
     let processorTime: ProcessorTime?
+    /// In the order of `RequestKind.all`; empty unless a section needs the histograms.
+    let requests: [RequestTimes]
     let counters: ConnectionCounters
     let rates: Rates
     let commandRate: Rate
@@ -52,6 +54,7 @@ package final class WorkerReport: Sendable {
             needs.contains(.histograms) ? .durations : needs.contains(.commands) ? .counts : .none
         statistics = needs.contains(.statistics) ? executor.statistics.snapshot(ofEachCommand: detail, in: view) : nil
         maintenanceSlices = needs.contains(.statistics) ? executor.maintainer.maintenanceSlices : nil
+        requests = needs.contains(.histograms) ? worker.requests.total : []
         counters = worker.counters
         rates = worker.rates
         commandRate = view == .node ? rates.commands : rates.sharedCommands

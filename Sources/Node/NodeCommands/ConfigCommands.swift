@@ -315,6 +315,7 @@ extension Worker {
     fileprivate func resetStatistics() {
         executor.resetStatistics()
         traffic = TrafficMeter()
+        requests.resetStatistics()
         resetGatewayStatistics()
         housekeeping.defragmenter.resetStatistics(at: Clock.monotonicNanoseconds())
     }

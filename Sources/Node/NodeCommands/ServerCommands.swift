@@ -115,7 +115,7 @@ enum ServerCommands {
         "A container for commands about memory usage.",
         group: .server,
         since: "4.0.0",
-        subcommands: [usage, statistics, doctor, purge, allocatorStatistics]
+        subcommands: [usage, statistics, doctor, purge, allocatorStatistics, SlownessCommands.largeKeys]
     )
 
     static let usage = Command(

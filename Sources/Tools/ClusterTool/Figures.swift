@@ -7,6 +7,11 @@ enum Figures {
         return whole < 120 ? "\(whole) s" : whole < 7200 ? "\(whole / 60) min" : "\(whole / 3600) h"
     }
 
+    /// Such as `80 µs` or `12 ms`.
+    static func duration(microseconds: Int) -> String {
+        microseconds < 10_000 ? "\(microseconds) µs" : "\(microseconds / 1000) ms"
+    }
+
     /// Aligns the cells. The first row is the header, and columns that are empty below it are left out.
     ///
     /// - Parameter numbers: the columns that are aligned to the right.

@@ -23,19 +23,21 @@ struct Status: ClusterCommand {
 
 struct Top: ClusterCommand {
     static let configuration = CommandConfiguration(
-        abstract: "Shows the status and the busiest keys, commands and clients again and again."
+        abstract: "Shows the latency, the status, and the busiest keys, commands and clients again and again."
     )
 
-    /// In JSON, the fields of the status, and `activity`.
+    /// In JSON, the fields of the status, `latency` and `activity`.
     private struct Picture: Encodable {
-        private enum Key: CodingKey { case activity }
+        private enum Key: CodingKey { case latency, activity }
 
         let status: ClusterStatus
+        let latency: ClusterLatency
         let activity: Activity
 
         func encode(to encoder: any Encoder) throws {
             try status.encode(to: encoder)
             var container = encoder.container(keyedBy: Key.self)
+            try container.encode(latency, forKey: .latency)
             try container.encode(activity, forKey: .activity)
         }
     }
@@ -64,9 +66,10 @@ struct Top: ClusterCommand {
                 if turn > 0 || former != nil { usleep(UInt32((turn > 0 ? window : min(max(window, 0.2), 1)) * 1e6)) }
                 reading = ranks == 0 ? nil : try ActivityReading(cluster)
                 let activity = former.flatMap { reading?.activity(since: $0, limit: ranks) } ?? Activity()
-                let status = ClusterStatus(try examiner.glance())
-                terminal.show(screen: status.lines + activity.lines)
-                try terminal.show(json: Picture(status: status, activity: activity))
+                let examination = try examiner.glance()
+                let (status, latency) = (ClusterStatus(examination), ClusterLatency(cluster, examination.survey))
+                terminal.show(screen: latency.lines + status.lines + activity.lines)
+                try terminal.show(json: Picture(status: status, latency: latency, activity: activity))
             } catch let error as AdminError where turn > 0 {
                 terminal.show(screen: [error.description])
             }
@@ -149,7 +152,8 @@ extension ClusterStatus {
             let place: [String] = database.slot.map { ["\($0)", database.shard ?? "none"] } ?? ["all", "all"]
             let kind: [String] = [database.isProtected, database.isCache].map { $0 ? "yes" : "no" }
             let memory: [String] = [database.bytes.map(byteText) ?? "unknown", database.limit.map(byteText) ?? "none"]
-            return ["\(database.number)", "\(database.keys)"] + place + kind + memory
+            let keys = "\(database.keys)" + (database.silentShards == nil ? "" : " + ?")
+            return ["\(database.number)", keys] + place + kind + memory
         }
         let header = ["DATABASE", "KEYS", "SLOT", "SHARD", "PROTECTED", "CACHE", "MEMORY", "LIMIT PER SHARD"]
         return [""] + Figures.table([header] + rows, numbers: 1...1)
@@ -161,35 +165,14 @@ extension ClusterStatus.Node {
     fileprivate func cells(slots shard: ClusterStatus.Shard?) -> [String] {
         let ranges = (shard?.slots ?? []).map { $0[0] == $0[1] ? "\($0[0])" : "\($0[0])-\($0[1])" }
         let figures = [
-            "\(keys)", byteText(memoryBytes), "\(commandsPerSecond)", "\(clients)",
-            lagBytes.map(byteText) ?? "",
+            keys?.description, memoryBytes.map(byteText), commandsPerSecond?.description, clients?.description,
+            lagBytes.map(byteText),
         ]
         return [
             (shard == nil ? "  " : "") + address, String(id.prefix(8)), role, zone, health,
             shard.map { "\($0.slotCount)" } ?? "",
         ]
-            + figures.map { health == "down" ? "" : $0 }
+            + figures.map { $0 ?? "" }
             + [ranges.prefix(3).joined(separator: " ") + (ranges.count > 3 ? " …" : "")]
-    }
-}
-
-extension Activity {
-    fileprivate var lines: [String] {
-        func shown(_ name: String) -> String { String(String(reflecting: name).dropFirst().dropLast().prefix(80)) }
-        let tables = [
-            [["KEY", "OPS/S", "DB", "NODE"]]
-                + keys.map { [shown($0.name), "\($0.perSecond)", "\($0.database)", $0.node] },
-            [["COMMAND", "OPS/S", "µS/CALL"]]
-                + commands.map { [$0.name, "\($0.perSecond)", "\($0.microsecondsPerCall)"] },
-            [["CLIENT", "OPS/S", "ID", "NAME", "USER", "LAST", "NODE"]]
-                + clients.map {
-                    [
-                        $0.address, "\($0.perSecond)", "\($0.id)", shown($0.name), shown($0.user), $0.lastCommand,
-                        $0.node,
-                    ]
-                },
-        ]
-        return tables.filter { $0.count > 1 }.flatMap { [""] + Figures.table($0, numbers: 1...2) }
-            + gaps.prefix(1).flatMap { ["", "The rankings are incomplete. \($0)"] }
     }
 }

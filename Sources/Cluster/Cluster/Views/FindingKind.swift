@@ -12,6 +12,11 @@ package enum FindingKind: String, Sendable, Encodable {
     case failingDisk = "failing-disk"
     case failedSave = "failed-save"
     case slowDisk = "slow-disk"
+    case slowReplicas = "slow-replicas"
+    case slowRequests = "slow-requests"
+    case slowReader = "slow-reader"
+    case largeKey = "large-key"
+    case manyClients = "many-clients"
     case sickDisk = "sick-disk"
     case stallingProcess = "stalling-process"
     case outOfMemory = "out-of-memory"
@@ -70,6 +75,7 @@ package enum FindingKind: String, Sendable, Encodable {
             .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction, .misplacedKeys,
             .unfinishedRecovery, .superseded, .fullDatabase, .lostData, .differentSecret:
             .error
+        case .slowReplicas, .slowRequests, .slowReader, .largeKey, .manyClients: .warning
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
             .riskySetting,

@@ -3,6 +3,7 @@
 internal import ApusCluster
 internal import ApusEngine
 internal import ApusProtocol
+internal import ApusSystem
 
 /// Thread: the worker's.
 final class LinkStream: StreamEnd {
@@ -31,6 +32,7 @@ final class LinkStream: StreamEnd {
     private(set) var discardedCount = 0
 
     private let multiplexer: Multiplexer
+    private let linkToken: Poller.Token
     /// Nil after the end.
     private var forwarder: Forwarder?
     private var ending: CloseReason?
@@ -44,7 +46,7 @@ final class LinkStream: StreamEnd {
 
     init(_ number: UInt32, on link: OutgoingLink, _ multiplexer: Multiplexer, for forwarder: Forwarder) {
         self.number = number
-        self.link = link
+        (self.link, linkToken) = (link, link.token)
         self.multiplexer = multiplexer
         self.forwarder = forwarder
     }
@@ -116,7 +118,7 @@ final class LinkStream: StreamEnd {
             input.reserve(min(scanner.expectedEnd - input.count, 1 << 29) + Multiplexer.portion)
         }
         input.append(bytes)
-        forwarder?.didReceive(byteCount: isFeed ? 0 : bytes.count)
+        forwarder?.didReceive(byteCount: isFeed ? 0 : bytes.count, over: isFeed ? nil : linkToken)
     }
 
     func receive(_ frame: Frame) { forwarder?.didReceive(frame, on: self) }
@@ -179,6 +181,7 @@ final class LinkStream: StreamEnd {
     /// The owner or the link has ended the stream.
     func didEnd(_ ending: CloseReason) {
         self.ending = ending
+        if owesWork { forwarder?.awaitedLink = linkToken }
         forwarder.take()?.streamDidEnd(ending)
     }
 
@@ -187,6 +190,7 @@ final class LinkStream: StreamEnd {
         guard isOpen else { return }
         send(.close)
         ending = .lost(reason: reason)
+        if owesWork { forwarder?.awaitedLink = linkToken }
         forwarder = nil
         link.remove(self)
     }

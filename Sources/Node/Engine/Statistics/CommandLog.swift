@@ -8,13 +8,15 @@ internal import ApusProtocol
 public struct CommandLog {
     public enum Kind: String, Sendable {
         case slow
+        /// Unlike `slow`, this kind includes the waits of a client.
+        case slowRequest = "slow-request"
         case largeRequest = "large-request"
         case largeReply = "large-reply"
 
         /// The maximum number of entries.
         public func length(in configuration: Configuration) -> Int {
             switch self {
-            case .slow: configuration.slowlogMaxLength
+            case .slow, .slowRequest: configuration.slowlogMaxLength
             case .largeRequest: configuration.largeRequestLogLength
             case .largeReply: configuration.largeReplyLogLength
             }
@@ -33,12 +35,14 @@ public struct CommandLog {
     public struct Entry: Sendable {
         public let number: Int64
         public let unixMicroseconds: Int64
-        /// Microseconds for a slow command, otherwise bytes.
+        /// Microseconds for a slow command or request, otherwise bytes.
         public let amount: Int64
         public let arguments: [[UInt8]]
         public let address: String
         public let clientName: [UInt8]
         public var role = Role.whole
+        /// Names and values in turn. Only a slow request has them.
+        public var details: [String] = []
     }
 
     /// Oldest first.

@@ -1,6 +1,6 @@
 // Decides which commands and delays a worker logs, for SLOWLOG, COMMANDLOG and LATENCY.
 
-internal import ApusCommands
+package import ApusCommands
 internal import ApusProtocol
 
 /// Thread: the worker's.
@@ -39,6 +39,20 @@ public final class CommandLogger {
         guard byteCount > executor.settings.largeReplyByteCount, !executor.isReplaying else { return }
         let length = executor.settings.largeReplyLogLength
         add(command, arguments, session, to: .largeReply, amount: Int64(byteCount), keeping: length)
+    }
+
+    /// Logs requests whose client has waited for at least `slowlog-log-slower-than`. Their arguments are gone by now.
+    package func noteSlowRequest(_ command: Command?, of session: Session, microseconds: Int64, details: [String]) {
+        let entry = CommandLog.Entry(
+            number: core.nextNumber(in: .slowRequest),
+            unixMicroseconds: executor.host.unixMicroseconds,
+            amount: microseconds,
+            arguments: command.map { [Array($0.name.utf8)] } ?? [],
+            address: session.address,
+            clientName: session.name,
+            details: details
+        )
+        incidents.add(entry, to: .slowRequest, keeping: executor.settings.slowlogLength)
     }
 
     private func add(

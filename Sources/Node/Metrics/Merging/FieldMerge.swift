@@ -90,7 +90,7 @@ extension MetricSection {
     package var members: Members? {
         switch title {
         case "Memory", "Persistence", "Archive", "Coldvalues", "Keyspace": .primaries
-        case "Clients", "Stats", "Commandstats", "Errorstats", "Latencystats": .all
+        case "Clients", "Stats", "Commandstats", "Errorstats", "Latencystats", "Gateway": .all
         default: nil
         }
     }

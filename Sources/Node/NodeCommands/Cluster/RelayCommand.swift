@@ -13,7 +13,7 @@ enum RelayCommand {
     /// These commands change nothing, so the gateway does not become a port for administration.
     private static let names: Set<String> = [
         "info", "metrics", "role", "config|get", "acl|list", "function|list", "client|list", "slowlog|get",
-        "hotkeys|get",
+        "commandlog|get", "latency|requests", "memory|largekeys", "hotkeys|get",
         "hotkeys|sample", "cluster|myid", "cluster|nodes", "cluster|info", "cluster|plan", "cluster|events",
         "cluster|transactions", "cluster|slot-stats", "cluster|countkeysinslot", "cluster|contention",
     ]

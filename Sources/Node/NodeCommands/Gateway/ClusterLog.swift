@@ -17,7 +17,7 @@ enum ClusterLog {
             let newest = entries.joined().sorted { $0.number > $1.number }.prefix(limit)
             reply.array(newest.count)
             for entry in newest {
-                reply.array(6)
+                reply.array(entry.details.isEmpty ? 6 : 7)
                 reply.integer(entry.unixMicroseconds)
                 if case .part(let number) = entry.role { reply.integer(Int(number)) } else { reply.integer(-1) }
                 CommandLogCommands.writeCommand(of: entry, to: reply)

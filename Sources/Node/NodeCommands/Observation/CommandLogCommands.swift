@@ -18,7 +18,7 @@ enum CommandLogCommands {
     ]
 
     private static let flags: CommandFlags = [.admin, .loading, .stale]
-    private static let kindSyntax = "type(SLOW | LARGE-REQUEST | LARGE-REPLY)"
+    private static let kindSyntax = "type(SLOW | LARGE-REQUEST | LARGE-REPLY | SLOW-REQUEST)"
 
     static let get = Command(
         "commandlog|get",
@@ -104,20 +104,21 @@ enum CommandLogCommands {
     private static func write(_ entries: [CommandLog.Entry], to reply: ReplyBuffer) {
         reply.array(entries.count)
         for entry in entries {
-            reply.array(6)
+            reply.array(entry.details.isEmpty ? 6 : 7)
             reply.integer(entry.number)
             reply.integer(entry.unixMicroseconds / 1_000_000)
             writeCommand(of: entry, to: reply)
         }
     }
 
-    /// Writes the last four elements of an entry.
+    /// Writes the elements of an entry that follow its id and its time.
     static func writeCommand(of entry: CommandLog.Entry, to reply: ReplyBuffer) {
         reply.integer(entry.amount)
         reply.array(entry.arguments.count)
         for argument in entry.arguments { argument.withBytes { reply.bulk($0) } }
         reply.bulk(entry.address)
         entry.clientName.withBytes { reply.bulk($0) }
+        if !entry.details.isEmpty { Reply.array(entry.details.map { .string(Array($0.utf8)) }).write(to: reply) }
     }
 
     private static func kind(_ word: Bytes) throws(CommandError) -> CommandLog.Kind {

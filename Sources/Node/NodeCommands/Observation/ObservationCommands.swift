@@ -99,7 +99,10 @@ enum ObservationCommands {
         "A container for commands about delays in the server.",
         group: .server,
         since: "2.8.13",
-        subcommands: [latencyLatest, latencyHistory, latencyReset, latencyGraph, latencyDoctor, latencyHistogram]
+        subcommands: [
+            latencyLatest, latencyHistory, latencyReset, latencyGraph, latencyDoctor, latencyHistogram,
+            SlownessCommands.requests,
+        ]
     )
 
     /// Declares a subcommand of LATENCY. Every subcommand covers the data of all workers.

@@ -32,6 +32,7 @@ package final class Client: Session {
     var pending: ReplyBuffer?
     /// The conditions for sending the pending replies; nil if they need not wait.
     var held: HeldReplies?
+    var timer = RequestTimer()
     var pushEntry = PushBatch.Entry()
     /// Messages that follow `pending`.
     var pushes = PushQueue()

@@ -36,10 +36,20 @@ struct ReplyGate {
     ///   - syncedOffset: the disk has the append-only file up to this offset.
     ///   - hasQuorum: whether replies may wait for replicas, too.
     ///   - isConfirmed: whether enough replicas have the change log up to an offset.
-    func canRelease(syncedOffset: Int64, hasQuorum: Bool, isConfirmed: (Int64) -> Bool) -> Bool {
+    ///   - awaitsOnlyQuorum: gets the clients that have waited for the disk, and now lack only confirmations.
+    func canRelease(
+        syncedOffset: Int64,
+        hasQuorum: Bool,
+        isConfirmed: (Int64) -> Bool,
+        awaitsOnlyQuorum: (Client) -> Void = { _ in }
+    ) -> Bool {
         // The disk confirms the changes in their order. Replies that wait only for the disk may overtake others.
         let (candidates, synced) = (clients.prefix(hasQuorum ? .max : 1), isDiskFailing ? .max : syncedOffset)
-        return candidates.contains { Self.mayRelease($0, synced, isConfirmed) }
+        return candidates.contains { client in
+            guard !Self.mayRelease(client, synced, isConfirmed) else { return true }
+            if let offset = client.held?.fileOffset, offset > 0, offset <= synced { awaitsOnlyQuorum(client) }
+            return false
+        }
     }
 
     /// Removes and returns the clients that are closed or need not wait any more. The caller resets their `held`.

@@ -62,6 +62,7 @@ package final class Node: @unchecked Sendable {
     private let makeGatewayTable: @Sendable () -> CommandTable
     private let madeGatewayTable = AtomicLazyReference<CommandTable>()
     package let sharedState = SharedStateStore()
+    package let symptoms = SymptomBoard()
 
     package let configuration: ConfigurationStore
     /// Held during CONFIG REWRITE, so that an older configuration cannot replace a newer one.

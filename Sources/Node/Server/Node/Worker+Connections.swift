@@ -7,6 +7,7 @@ internal import ApusGateway
 internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
+internal import CApusSystem
 internal import Glibc
 internal import Synchronization
 
@@ -261,6 +262,7 @@ extension Worker {
         client.receivedByteCount &+= Int64(count)
         traffic.noteRead(byteCount: count)
         client.lastInteraction = executor.now
+        noteArrival(on: client)
     }
 
     func makeReady(_ client: Client) { agenda.makeReady(client) }
@@ -269,6 +271,7 @@ extension Worker {
 
     @inline(__always)
     private func run(_ client: Client, _ input: Bytes) -> (consumed: Int, interruption: Interruption?) {
+        client.timer.beginRun(at: apus_ticks(), requests.microsecondsPerTick)
         if client.isRouted, case .gateway(let forwarder) = client.role {
             return run(client, input, through: forwarder)
         }
@@ -330,6 +333,7 @@ extension Worker {
             if !client.hasOutput || client.obstacles.contains(.killed) { close(client) }
         case nil: checkQueryLimit(client)
         }
+        timeRun(of: client, isInterrupted: interruption != nil)
     }
 
     private func checkQueryLimit(_ client: Client) {
@@ -373,6 +377,7 @@ extension Worker {
         guard !mustOutliveStall(client) else {
             return core.post(.perform { [id = client.id] in $0.worker.clients[id].map($0.worker.close) }, to: index)
         }
+        if client.timer.isOpen { endRequests(of: client) }
         client.isClosed = true
         if client.waitsForConfirmation { node.storage.confirmationWaits.remove(client.id) }
         executor.abandon(client)

@@ -148,9 +148,12 @@ extension Worker: GatewayHost {
 
     package func finishForwarding(for session: Session, with reply: ReplyBuffer) {
         let client = Client.of(session)
+        // Without a reply, the job has only prepared a command that is still in the input.
+        let isAnswered = !reply.isEmpty || client.input.isEmpty
         executor.endForwarding(of: client, reply)
         clients.noteActivity(of: client)
         send(forwarded: reply, to: client)
+        if client.timer.isOpen { isAnswered ? timeWait(of: client) : time(client, as: .queue) }
         if case .gateway(let forwarder) = client.role { fillInput(of: client, upTo: forwarder.wantedInputByteCount) }
         if !client.input.isEmpty || client.isReadable { makeReady(client) } else { noteMemory(of: client) }
     }
@@ -164,6 +167,7 @@ extension Worker: GatewayHost {
     package func didBlock(_ session: Session) {
         let client = Client.of(session)
         clients.noteActivity(of: client)
+        if client.timer.isOpen { timeWait(of: client) }
         if client.isPeerClosed { makeReady(client) }
     }
 

@@ -81,8 +81,10 @@ extension Worker {
     private func mayReleaseAny() -> Bool {
         replyGate.canRelease(
             syncedOffset: node.storage.appendOnlyFile.syncedOffset,
-            hasQuorum: node.replication.writeQuorum.isOn
-        ) { node.replication.writeQuorum.hasConfirmed($0) }
+            hasQuorum: node.replication.writeQuorum.isOn,
+            isConfirmed: { node.replication.writeQuorum.hasConfirmed($0) },
+            awaitsOnlyQuorum: { if $0.timer.isOpen, $0.timer.part == .disk { time($0, as: .quorum) } }
+        )
     }
 
     /// Sends the replies that need not wait any more.
@@ -96,6 +98,7 @@ extension Worker {
         }
         for client in released where !client.isClosed {
             client.held = nil
+            if client.timer.isOpen { timeWait(of: client) }
             continueServing(client)
         }
     }

@@ -37,6 +37,8 @@ package struct Housekeeping {
     /// Until this time, the memory of the process is not measured.
     fileprivate var busFloodEnd: Int64 = 0
     var snapshotPace = SnapshotPace()
+    var largeKeys = LargeKeySearch()
+    var slowReaders = SlowReaderWatch()
     /// When the present turn began, in steady microseconds.
     var turnStart: Int64 = 0
     /// The processor's counter at that time.
@@ -101,6 +103,7 @@ extension Worker {
         for _ in 0..<max(2, 8 / max(1, housekeeping.partitions.count)) { due.forEach { maintain($0) } }
         // During a flood, the cluster's thread has messages that neither its mailbox nor its links count.
         if index == 0, busByteCount >= 128 << 10 { housekeeping.busFloodEnd = executor.now + 1000 }
+        watchSymptoms(isNewSecond: executor.now / 1000 != housekeeping.lastSecond)
         if executor.now / 1000 != housekeeping.lastSecond {
             housekeeping.lastSecond = executor.now / 1000
             closeIdleClients()
@@ -349,6 +352,7 @@ extension Worker {
         executor.readingRules = node.storage.readingRules(new)
         housekeeping.defragmenter.policy = DefragmentationPolicy(new, workerCount: core.workerCount)
         replyGate.adopt(new)
+        requests.adopt(new)
         swap(&configuration, &new)  // An assignment would copy `new`.
         executor.slotMeter.setSlotStatistics(isOn: core.isClusterEnabled && configuration.areSlotStatisticsOn)
         gateway?.settings = configuration.gateway

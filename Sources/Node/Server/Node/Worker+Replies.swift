@@ -222,6 +222,7 @@ extension Worker {
 
     func noteOutputLimit(_ client: Client) {
         traffic.noteDisconnection(for: .output)
+        if client.isSubscriber, !client.isRemote { housekeeping.slowReaders.noteClosing(at: executor.now) }
         node.log.warning(
             "Client \(client.description(for: node.log)) scheduled to be closed ASAP for overcoming of output buffer limits."
         )

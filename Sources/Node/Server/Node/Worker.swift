@@ -45,6 +45,7 @@ package final class Worker: @unchecked Sendable {
     var failedChangeLog = LogThrottle(linesPerSecond: 10)
 
     package var traffic = TrafficMeter()
+    package var requests: RequestMeter
     let pulse = Pulse()
     package var housekeeping: Housekeeping
     /// The size class of the largest client that may be closed for its memory. It may be outdated. Other workers read
@@ -67,6 +68,8 @@ package final class Worker: @unchecked Sendable {
         self.configuration = configuration
         executor = Executor(core: core, index: index, settings: ExecutionSettings(configuration, core.ticks))
         housekeeping = Housekeeping(worker: index, of: core)
+        requests = RequestMeter(core.ticks)
+        requests.adopt(configuration)
         executor.connect(to: self)
     }
 
@@ -110,7 +113,9 @@ package final class Worker: @unchecked Sendable {
 
     @inline(__always)
     func waitForEvents(milliseconds: Int32) {
-        traffic.noteTurn(busyTicks: apus_ticks().since(housekeeping.turnStartTicks))
+        let busyTicks = apus_ticks().since(housekeeping.turnStartTicks)
+        traffic.noteTurn(busyTicks: busyTicks)
+        requests.noteTurn(busyTicks: busyTicks)
         agenda.beginEvents(count: poller.wait(milliseconds: milliseconds))
         inbox.didWake()
         updateClock()
@@ -181,6 +186,7 @@ package final class Worker: @unchecked Sendable {
     private func conditionsDidChange() {
         agenda.noteHandledConditions(version: core.conditions.version)
         executor.learnConditions()  // An idle worker would otherwise join a snapshot only at its next tick.
+        requests.adopt(ShardAccess(executor))
         if core.isClusterEnabled {
             if index == 0 { node.placement.tend(node, executor) }
             executor.broker.endLostSubscriptions()
@@ -227,7 +233,10 @@ extension Worker: ExecutorHost {
         guard let client = session as? Client, !client.isClosed else { return }
         clients.noteActivity(of: client)
         // A primary would take a reply for a request, and close the link.
-        guard let reply, !client.isPrimary else { return makeReady(client) }
+        guard let reply, !client.isPrimary else {
+            if client.timer.isOpen, client.held == nil { time(client, as: .queue) }
+            return makeReady(client)
+        }
         guard !client.obstacles.contains(.killed) else { return close(client) }
         // A write that began before the disk failed must not be confirmed with `appendfsync always`.
         let isUnsaved = replyGate.isDiskFailing && node.storage.appendOnlyFile.holdsReplies
@@ -243,6 +252,7 @@ extension Worker: ExecutorHost {
         // WAIT must cover the changes that the command has made on another thread.
         if !content.isEmpty { client.changeOffset = node.storage.changeLog.lastChangeOffset }
         if mustHoldReplies(with: content) { hold(client, with: content, followsOthers: followsOthers) }
+        if client.timer.isOpen { timeWait(of: client) }
         makeReady(client)
     }
 

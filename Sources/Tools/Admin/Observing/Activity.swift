@@ -1,11 +1,11 @@
 // Ranks the keys, commands and clients of a whole cluster by their load between two readings.
 
 internal import ApusCluster
-internal import ApusLink
+package import ApusLink
 
 package struct Activity: Encodable, Sendable {
     package struct Key: Encodable, Sendable {
-        package let name: String
+        package let name: Reply
         package let database: Int
         package let perSecond: Int
         package let node: String
@@ -30,6 +30,7 @@ package struct Activity: Encodable, Sendable {
     package var keys: [Key] = []
     package var commands: [Command] = []
     package var clients: [Client] = []
+    package var connections: [ConnectionGroup] = []
     /// Why the ranks of a node are missing.
     package var gaps: [String] = []
 
@@ -43,8 +44,8 @@ package struct ActivityReading: Sendable {
         let time = ContinuousClock.now
         var keys: [Reply] = []
         var commands: [String: (calls: Int, microseconds: Int)] = [:]
-        /// The fields of CLIENT LIST by id.
-        var clients: [Int: [Substring: Substring]] = [:]
+        /// By id.
+        var clients: [Int: ClientLine] = [:]
         var refusal: String?
     }
 
@@ -52,10 +53,12 @@ package struct ActivityReading: Sendable {
 
     /// Also begins the sample of keys that the next reading gets.
     package init(_ cluster: RemoteCluster) throws {
-        let members = try cluster.survey().nodes.filter(\.isUp)
+        let members = try cluster.survey().nodes
         let results = concurrently(members) { try Self.read($0, on: cluster.connection(to: $0)) }
         nodes = Dictionary(
-            zip(members, results).compactMap { member, result in (try? result.get()).map { (member.id, $0) } }
+            zip(members, results).map {
+                ($0.id, (try? $1.get()) ?? Node(address: $0.title, refusal: "The node does not answer."))
+            }
         ) { $1 }
     }
 
@@ -63,11 +66,14 @@ package struct ActivityReading: Sendable {
         var (activity, commands) = (Activity(), [String: (calls: Double, microseconds: Double)]())
         for (id, node) in nodes {
             if let refusal = node.refusal { activity.gaps.append("\(node.address): \(refusal)") }
-            guard let before = former.nodes[id] else { continue }
+            // All counters of a node that was silent would look new.
+            guard let before = former.nodes[id], !before.commands.isEmpty || before.refusal == node.refusal else {
+                continue
+            }
             let seconds = max(0.001, (node.time - before.time) / .seconds(1))
             func rate(_ now: Int, _ then: Int?) -> Double { max(0, Double(now) - Double(then ?? 0)) / seconds }
             activity.keys += node.keys.map {
-                .init(name: $0[1].text, database: $0[3].integer ?? 0, perSecond: $0[5].integer ?? 0, node: node.address)
+                .init(name: $0[1], database: $0[3].integer ?? 0, perSecond: $0[5].integer ?? 0, node: node.address)
             }
             for (name, counts) in node.commands {
                 commands[name, default: (0, 0)].calls += rate(counts.calls, before.commands[name]?.calls)
@@ -77,17 +83,14 @@ package struct ActivityReading: Sendable {
                 )
             }
             activity.clients += node.clients.map { id, fields in
-                func text(_ name: Substring) -> String { String(fields[name] ?? "") }
-                let perSecond = Self.whole(
-                    rate(Int(text("tot-cmds")) ?? 0, before.clients[id]?["tot-cmds"].flatMap { Int($0) })
-                )
+                let perSecond = Self.whole(rate(fields.number("tot-cmds"), before.clients[id]?.number("tot-cmds")))
                 return .init(
                     id: id,
-                    address: text("addr"),
-                    name: text("name"),
-                    user: text("user"),
+                    address: fields["addr"],
+                    name: fields["name"],
+                    user: fields["user"],
                     perSecond: perSecond,
-                    lastCommand: text("cmd"),
+                    lastCommand: fields["cmd"],
                     node: node.address
                 )
             }
@@ -105,6 +108,7 @@ package struct ActivityReading: Sendable {
         rank(&activity.keys, by: \.perSecond)
         rank(&activity.commands, by: \.perSecond)
         rank(&activity.clients, by: \.perSecond)
+        activity.connections = Array(ConnectionGroup.all(of: nodes.values.flatMap(\.clients.values)).prefix(limit))
         activity.gaps.sort()
         return activity
     }
@@ -113,6 +117,8 @@ package struct ActivityReading: Sendable {
     private static let ownCommands: Set<String> = [
         "info", "client|list", "hotkeys|sample", "cluster|relay", "cluster|nodes", "cluster|info", "cluster|plan",
         "cluster|transactions", "config|get", "replconf", "acl|list", "function|list", "cluster|slot-stats",
+        "metrics", "auth", "hello", "latency|requests", "commandlog|get", "memory|largekeys", "cluster|events",
+        "cluster|contention", "cluster|countkeysinslot", "cluster|myid", "cluster|clock",
     ]
 
     private static func whole(_ number: Double) -> Int { Int(min(number, 1e15).rounded(.up)) }
@@ -129,24 +135,14 @@ package struct ActivityReading: Sendable {
         )
         for (name, value) in InfoFields(replies[1]).values
         where name.hasPrefix("cmdstat_") && (member.isPrimary || replies[0].error == nil) {
-            let counts = fields(value[...], separatedBy: ",")
+            let counts = ClientLine.pairs(in: value[...], separatedBy: ",")
             node.commands[String(name.dropFirst("cmdstat_".count))] = (
                 Int(counts["calls"] ?? "") ?? 0, Int(counts["usec"] ?? "") ?? 0
             )
         }
-        for client in replies[2].text.split(separator: "\n").map({ fields($0, separatedBy: " ") }) {
-            // Remote sessions, replicas, primaries and moving slots repeat the commands of others.
-            guard let id = Int(client["id"] ?? ""), client["flags"]?.contains(where: "gSMi".contains) == false,
-                !ownCommands.contains(String(client["cmd"] ?? ""))
-            else { continue }
-            node.clients[id] = client
+        for client in ClientLine.applications(in: replies[2]) where !ownCommands.contains(client["cmd"]) {
+            node.clients[client.number("id")] = client
         }
         return node
-    }
-
-    private static func fields(_ text: Substring, separatedBy separator: Character) -> [Substring: Substring] {
-        Dictionary(
-            text.split(separator: separator).map { ($0.prefix { $0 != "=" }, $0.drop { $0 != "=" }.dropFirst()) }
-        ) { $1 }
     }
 }

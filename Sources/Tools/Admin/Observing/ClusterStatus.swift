@@ -12,10 +12,11 @@ package struct ClusterStatus: Sendable, Encodable {
         package let health: String
         package let zone: String
         package let product: String
-        package let keys: Int
-        package let memoryBytes: Int
-        package let commandsPerSecond: Int
-        package let clients: Int
+        /// These four are nil for a node that is down.
+        package let keys: Int?
+        package let memoryBytes: Int?
+        package let commandsPerSecond: Int?
+        package let clients: Int?
         /// How far a replica is behind its primary; nil for a primary, and if it is not known.
         package let lagBytes: Int?
     }
@@ -117,9 +118,10 @@ package struct ClusterStatus: Sendable, Encodable {
 extension ClusterStatus.Node {
     fileprivate init(_ node: Survey.Node, primary: Survey.Node?, isRefusing: Bool = false) {
         (id, address, role) = (node.id.description, node.address.description, node.isPrimary ? "primary" : "replica")
-        (zone, product, keys) = (node.zone, node.info.product, node.info.keyCount)
-        (memoryBytes, clients) = (node.info.number("used_memory"), node.info.number("connected_clients"))
-        commandsPerSecond = node.info.number("instantaneous_ops_per_sec")
+        (zone, product, keys) = (node.zone, node.info.product, node.isUp ? node.info.keyCount : nil)
+        func figure(_ name: String) -> Int? { node.isUp ? node.info.number(name) : nil }
+        (memoryBytes, clients) = (figure("used_memory"), figure("connected_clients"))
+        commandsPerSecond = figure("instantaneous_ops_per_sec")
         lagBytes = primary.flatMap { $0.isUp && node.isLinked ? max(0, $0.offset - node.offset) : nil }
         health =
             if !node.isUp { "down" } else if node.info["loading"] == "1" {

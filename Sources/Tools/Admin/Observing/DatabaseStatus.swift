@@ -6,6 +6,8 @@ internal import ApusProtocol
 package struct DatabaseStatus: Sendable, Encodable {
     package let number: Int
     package let keys: Int
+    /// The shards whose keys are missing in `keys`; nil if there are none.
+    package let silentShards: Int?
     /// The sum over the shards; nil if a primary with its keys does not tell.
     package let bytes: Int?
     /// The least `database-maxmemory` of the shards.
@@ -34,6 +36,7 @@ package struct DatabaseStatus: Sendable, Encodable {
             return DatabaseStatus(
                 number: number,
                 keys: counts[number] ?? 0,
+                silentShards: shares.allSatisfy(\.isUp) ? nil : shares.count { !$0.isUp },
                 bytes: isKnown ? shares.reduce(0) { $0 + ($1.memory[number]?.usedBytes ?? 0) } : nil,
                 limit: shares.compactMap { $0.memory[number]?.limit }.min(),
                 slot: slot,

@@ -85,6 +85,13 @@ struct NodeCheck {
         return "To give its role to a fit replica, run \(successor.address.clientCall("CLUSTER", "FAILOVER")). "
     }
 
+    private var slowness: SlownessAdvice { SlownessAdvice(node: node, cluster: cluster, survey: survey) }
+
+    private func crowd(_ text: String) -> (text: String, remedy: String) {
+        let (group, raise) = (slowness.connections, settingCall("maxclients", max(1, greatest("maxclients")) * 2))
+        return (text + group.text, "Close idle clients, or run \(raise).\(group.remedy)")
+    }
+
     private var meeting: String {
         let member = survey.witnesses.first { !$0.knows(node.id) }?.address
         return member?.clientCall("CLUSTER", "MEET", node.ip, node.address.port, node.line.busPort)
@@ -95,10 +102,7 @@ struct NodeCheck {
         guard !contended.isEmpty else {
             return "the keys that \(node.address.clientCall("CLUSTER", "CONTENTION")) lists"
         }
-        // A backtick would make a part of the name look like a command.
-        func name(_ pair: Reply) -> String {
-            quoted(pair[1].bytes ?? []).text.map { $0 == "`" ? #"\x60"# : String($0) }.joined()
-        }
+        func name(_ pair: Reply) -> String { shownName(pair[1].bytes ?? []) }
         return Dictionary(grouping: contended) { $0[0].integer ?? 0 }.sorted { $0.key < $1.key }
             .map { "\($0.value.map(name).sorted().joined(separator: ", ")) in database \($0.key)" }.joined(
                 separator: ", and "
@@ -166,7 +170,12 @@ struct NodeCheck {
                 "has a lower write quorum since a recovery, so its failure can lose acknowledged writes.",
                 "Start new nodes, or add replicas. The quorum rises by itself when they have the data."
             )
-        case .slowDisk: ("delays writes, because its disk is too slow.", "Give it a faster disk, or add a shard.")
+        case .slowDisk: slowness.slowDisk
+        case .slowReplicas: slowness.slowReplicas
+        case .slowRequests: slowness.slowRequests
+        case .slowReader: slowness.slowReader
+        case .largeKey: slowness.largeKey
+        case .manyClients: crowd("will soon refuse connections, because it is near maxclients.")
         case .sickDisk:
             (
                 "has a disk that hangs, is very slow or fails.",
@@ -200,11 +209,7 @@ struct NodeCheck {
                 "holds commands back, because of CLIENT PAUSE or a shutdown.",
                 "Wait, or end the pause with \(address.clientCall("CLIENT", "UNPAUSE"))."
             )
-        case .tooManyClients:
-            (
-                "refuses connections, because it has reached maxclients.",
-                "Close idle clients, or run \(settingCall("maxclients", max(1, greatest("maxclients")) * 2))."
-            )
+        case .tooManyClients: crowd("refuses connections, because it has reached maxclients.")
         case .staleReplica:
             (
                 "refuses reads (MASTERDOWN), because it has no link to its primary.",

@@ -31,6 +31,7 @@ struct Overview: Sendable, Encodable {
     }
 
     let status: ClusterStatus
+    let latency: ClusterLatency
     let members: [String: Member]
 
     init(_ examiner: Examiner, _ query: Query) throws {
@@ -42,7 +43,7 @@ struct Overview: Sendable, Encodable {
             guard node.info["apus_version"] != "" else { return Reply.null }
             return try cluster.connection(to: node).call("CLUSTER", "EVENTS", cursors[node.info["run_id"]] ?? 0)
         }
-        status = ClusterStatus(examination)
+        (status, latency) = (ClusterStatus(examination), ClusterLatency(cluster, survey))
         members = zip(survey.nodes, events).reduce(into: [:]) { members, pair in
             let (node, events) = pair
             members[node.id.description] = Member(

@@ -17,7 +17,7 @@ const rowCount = 10;
 const pauseMilliseconds = 1100;
 /** The commands of the console and of replicas would fill the ranks of a quiet cluster. */
 const ownCommands =
-  /^(info|auth|hello|replconf|(cluster|client|hotkeys|slowlog)\|.*|config\|get|(acl|function)\|list)$/;
+  /^(info|metrics|auth|hello|replconf|(cluster|client|hotkeys|slowlog|commandlog|latency)\|.*|config\|get|(acl|function)\|list)$/;
 
 /** @param {import("../base/api.js").Session} session */
 export function activityPage(session) {
@@ -118,7 +118,10 @@ function commandRows(nodes) {
 
 /** @param {Interval} node */
 function slowRows({ slow, address }) {
-  return slow.map(([, seconds, rank, words]) => ({
+  const isOwn = (/** @type {any[]} */ [name, subcommand]) =>
+    [name, `${name}|${subcommand}`].some((text) => ownCommands.test(String(text).toLowerCase()));
+  const ofClients = slow.filter(([, , , words]) => !isOwn(words));
+  return ofClients.map(([, seconds, rank, words]) => ({
     rank,
     cells: [cell(flattened(words), 100), microseconds(rank), date(1000 * seconds), address],
   }));

@@ -44,20 +44,24 @@
  * @typedef {{role: string, source: string, lagSeconds?: number, error?: string}} Standby
  * @typedef {{ageSeconds?: number}} Archive The age is that of the newest time that can be restored.
  * @typedef {{kind: string, severity: string, text: string, remedy: string}} Finding
- * @typedef {{number: number, keys: number, bytes?: number, limit?: number, slot?: number, shard?: string,
- *   isProtected: boolean, isCache: boolean}} Database
+ * @typedef {{number: number, keys: number, silentShards?: number, bytes?: number, limit?: number,
+ *   slot?: number, shard?: string, isProtected: boolean, isCache: boolean}} Database
  * @typedef {{slotCount: number, slots: Range[], nodes: Status[]}} ShardStatus
  * @typedef {{state: string, coveredSlots: number, keys: number, shards: ShardStatus[], findings: Finding[],
  *   autopilot?: Autopilot, archive?: Archive, standby?: Standby, coldValues?: ColdValues,
  *   databases?: Database[]}} ClusterStatus
- * @typedef {{status: ClusterStatus, members: Record<string, Details>}} Overview
+ * @typedef {{all?: {p50Microseconds: number, p99Microseconds: number}, unknownNodes: number,
+ *   shards: {name: string, p99Microseconds: number, longestPart: string}[]}} Latency
+ * @typedef {{status: ClusterStatus, latency?: Latency, members: Record<string, Details>}} Overview
  *
  * @typedef {Status & Details & {condition: string, tone: string}} Member
  * @typedef {{slotCount: number, slots: Range[], nodes: Member[], color: string}} Shard The primary is first.
- * @typedef {Omit<ClusterStatus, "shards"> & {shards: Shard[], nodes: Member[]}} Cluster
+ * @typedef {Omit<ClusterStatus, "shards"> & {shards: Shard[], nodes: Member[], latency?: Latency}} Cluster
  */
 
 export const slotCount = 16384;
+/** The pages show no figure of a node that is down, and its share of a sum is nothing. */
+const figuresOfSilentNode = { keys: 0, memoryBytes: 0, commandsPerSecond: 0, clients: 0 };
 const allColors = [0, 1, 2, 3, 4, 5, 6, 7];
 /** Among many shards, a colour names none, and two calm ones let a failure stand out. */
 const calmColors = { fromShardCount: 25, numbers: [0, 3] };
@@ -78,11 +82,11 @@ const zones = new Map();
  * @param {Map<string, string>} successors by replaced primary
  * @returns {Cluster}
  */
-export function describe({ status, members }, successors) {
+export function describe({ status, latency, members }, successors) {
   const shards = status.shards.map((shard) => ({
     ...shard,
     color: "",
-    nodes: shard.nodes.map((node) => judged(node, members[node.id])),
+    nodes: shard.nodes.map((node) => judged({ ...figuresOfSilentNode, ...node }, members[node.id])),
   }));
   // A dead primary stays beside the replica that has replaced it, because it will return there.
   for (const shard of [...shards]) {
@@ -93,7 +97,7 @@ export function describe({ status, members }, successors) {
     shards.splice(shards.indexOf(shard), 1);
   }
   paint(shards);
-  return { ...status, shards, nodes: shards.flatMap((shard) => shard.nodes) };
+  return { ...status, latency, shards, nodes: shards.flatMap((shard) => shard.nodes) };
 }
 
 /**

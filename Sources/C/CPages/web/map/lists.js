@@ -2,7 +2,7 @@
 
 import { nodeActions } from "../actions.js";
 import { html } from "../base/dom.js";
-import { bytes, compact, count, counted, duration, shortened, time } from "../base/format.js";
+import { bytes, compact, count, counted, duration, microseconds, shortened, time } from "../base/format.js";
 import { tones } from "../base/journal.js";
 import { badge, empty, prose, table, tile } from "../base/widgets.js";
 
@@ -13,16 +13,18 @@ const handshakeKinds = ["meet", "ping", "pong"];
 
 /** @param {Cluster} cluster */
 export function tiles(cluster) {
-  const { nodes, shards, keys, findings, archive, standby, coldValues } = cluster;
+  const { nodes, shards, keys, findings, archive, standby, coldValues, latency } = cluster;
   const sum = (/** @type {"memoryBytes" | "commandsPerSecond" | "clients"} */ name) =>
     nodes.reduce((total, node) => total + node[name], 0);
   const healthyCount = nodes.filter((node) => node.tone === "good").length;
   const [verdict, tone] = judgement(cluster);
   const primaryCount = shards.filter((shard) => shard.nodes[0].role === "primary").length;
   const silentCount = shards.filter(isSilent).length;
+  const downCount = nodes.filter((node) => node.health === "down").length;
   const known = keys < 1e6 ? count(keys) : compact(keys);
   return [
     tile("Cluster", verdict, findings.length > 0 ? counted(findings.length, "finding") : "no findings", tone),
+    latency && latencyTile(latency),
     tile(
       "Healthy nodes",
       `${healthyCount} of ${nodes.length}`,
@@ -31,12 +33,23 @@ export function tiles(cluster) {
     silentCount > 0
       ? tile("Keys", `${known} + ?`, `unknown in ${counted(silentCount, "silent shard")}`, "warn")
       : tile("Keys", known, "on primaries"),
-    tile("Memory", bytes(sum("memoryBytes")), "on all nodes"),
+    tile("Memory", bytes(sum("memoryBytes")), downCount ? `unknown on ${counted(downCount, "node")}` : "on all nodes"),
     tile("Commands", `${compact(Math.round(sum("commandsPerSecond")))}/s`, counted(sum("clients"), "client")),
     archive && archiveTile(archive, findings),
     standby && standbyTile(standby),
     ...(coldValues ? coldTiles(coldValues) : []),
   ];
+}
+
+/** @param {import("../base/model.js").Latency} latency */
+function latencyTile({ all, shards, unknownNodes }) {
+  const gap = unknownNodes > 0 && `unknown on ${counted(unknownNodes, "node")}`;
+  if (!all) return tile("Latency", gap ? "?" : "–", gap || "no requests");
+  const [slowest] = [...shards].sort((one, other) => other.p99Microseconds - one.p99Microseconds);
+  const isSlow = all.p99Microseconds > 100_000;
+  const cause = isSlow && slowest && `${slowest.longestPart} on ${slowest.name}`;
+  const detail = cause || gap || `median ${microseconds(all.p50Microseconds)}`;
+  return tile("Latency, p99", microseconds(all.p99Microseconds), detail, isSlow ? "warn" : "");
 }
 
 /** @param {import("../base/model.js").ColdValues} values */
@@ -143,7 +156,7 @@ export function databaseTable(databases) {
     database.slot === undefined ? "all" : (database.shard ?? "none"),
     database.isProtected ? "yes" : "no",
     database.isCache ? "yes" : "no",
-    count(database.keys),
+    count(database.keys) + (database.silentShards ? " + ?" : ""),
     database.bytes === undefined ? "unknown" : bytes(database.bytes),
     database.limit === undefined ? "none" : bytes(database.limit),
   ]);

@@ -1,4 +1,4 @@
-// Computes percentiles of the commands that have run between two calls of LATENCY HISTOGRAM.
+// Computes percentiles of the time that clients wait, and of the commands that have run since the last sample.
 
 import { ask, fields, pairs } from "../base/api.js";
 import { extended } from "../base/watch.js";
@@ -9,6 +9,8 @@ export class LatencySampler {
     this.place = place;
     /** @type {import("../base/watch.js").Sample[]} */
     this.samples = [];
+    /** @type {import("../base/watch.js").Sample[]} */
+    this.requestSamples = [];
     /**
      * The calls of all commands, by the upper bound of their time in microseconds.
      * @type {Map<number, number> | undefined}
@@ -20,17 +22,28 @@ export class LatencySampler {
   async sample() {
     const before = this.counts;
     this.counts = await ask(["LATENCY", "HISTOGRAM"], this.place).then(buckets, () => undefined);
-    const added = [...(before && this.counts ? this.counts : [])]
-      .map(([bound, calls]) => [bound, calls - (before?.get(bound) ?? 0)])
-      .filter(([, calls]) => calls > 0)
-      .sort((one, other) => one[0] - other[0]);
-    const total = added.reduce((sum, [, calls]) => sum + calls, 0);
-    const percentile = (/** @type {number} */ share) => {
-      let calls = 0;
-      return added.find((bucket) => (calls += bucket[1]) >= share * total)?.[0];
-    };
-    this.samples = extended(this.samples, { p50: percentile(0.5), p99: percentile(0.99) });
+    /** @type {[number, number][]} */
+    const added = [...(before && this.counts ? this.counts : [])].map(([bound, calls]) => [
+      bound,
+      calls - (before?.get(bound) ?? 0),
+    ]);
+    this.samples = extended(this.samples, percentiles(added));
+    /** @type {any[][]} */
+    const rows = await ask(["LATENCY", "REQUESTS"], this.place).catch(() => []);
+    const ofClients = rows.filter((row) => fields(row).port !== "forwarded").flatMap((row) => ["", row]);
+    this.requestSamples = extended(this.requestSamples, percentiles([...buckets(ofClients)]));
   }
+}
+
+/** @param {[bound: number, calls: number][]} counts */
+function percentiles(counts) {
+  const used = counts.filter(([, calls]) => calls > 0).sort((one, other) => one[0] - other[0]);
+  const total = used.reduce((sum, [, calls]) => sum + calls, 0);
+  const percentile = (/** @type {number} */ share) => {
+    let calls = 0;
+    return used.find((bucket) => (calls += bucket[1]) >= share * total)?.[0];
+  };
+  return { p50: percentile(0.5), p99: percentile(0.99) };
 }
 
 /** @param {any[]} reply */

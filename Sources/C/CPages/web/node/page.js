@@ -44,8 +44,9 @@ export function nodePage(watch, id, signal) {
     update(
       charts,
       node && [
+        chart("Latency of requests", latency.requestSamples, ["p50", "p99"], microseconds),
         chart("Commands per second", samples, ["commands"], compact),
-        chart("Latency", latency.samples, ["p50", "p99"], microseconds),
+        chart("Latency of execution", latency.samples, ["p50", "p99"], microseconds),
         chart("Memory", samples, ["memory"], bytes),
         chart("Hit rate", samples, ["hitRate"], (rate) => `${count(rate)} %`, 100),
         chart("Replication lag", samples, ["lag"], bytes),

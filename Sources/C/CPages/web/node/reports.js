@@ -25,6 +25,26 @@ export const reports = {
       ]),
     absence: "No command has taken longer than `slowlog-log-slower-than`.",
   },
+  "Slow requests": {
+    command: ["COMMANDLOG", "GET", "128", "SLOW-REQUEST"],
+    headings: ["Time", "#Duration", "Command", "Client", "Cause", "Waited for"],
+    rows: (/** @type {any[][]} */ entries) =>
+      entries.map(([, seconds, duration, words, address, name, details]) => {
+        const { cause, node } = fields(details);
+        const client = `${address} ${text(name)}`;
+        return [time(1000 * seconds), microseconds(duration), code(words.join(" ")), client, cause, node];
+      }),
+    absence: "No client has waited longer than `slowlog-log-slower-than`.",
+  },
+  "Large keys": {
+    command: ["MEMORY", "LARGEKEYS"],
+    headings: ["Key", "#Database", "Type", "#Memory"],
+    rows: (/** @type {any[][]} */ keys) =>
+      keys
+        .map(fields)
+        .map((row) => [code(shortened(text(row.key), 300)), String(row.database), row.type, bytes(row.bytes)]),
+    absence: "The node knows no key above `large-key-size`.",
+  },
   Clients: {
     command: ["CLIENT", "LIST"],
     headings: ["Address", "Name", "User", "Last command", "#Age", "#Idle", "#Memory"],

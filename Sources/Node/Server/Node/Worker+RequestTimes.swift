@@ -1,0 +1,116 @@
+// Follows each batch of requests from its arrival to its replies, and logs the slow ones.
+
+internal import ApusCluster
+internal import ApusCommands
+internal import ApusEngine
+internal import ApusGateway
+internal import ApusProtocol
+internal import ApusSystem
+internal import CApusSystem
+
+extension Worker {
+    @inline(__always)
+    func noteArrival(on client: Client) {
+        client.timer.arrival = housekeeping.turnStartTicks
+        if requests.blindTicks > 0 { predateArrival(on: client) }
+    }
+
+    /// After a long turn, the kernel knows how long the requests have waited in their socket.
+    @inline(never)
+    private func predateArrival(on client: Client) {
+        guard !client.isRemote, let age = Socket.millisecondsSinceInput(client.file) else { return }
+        let (start, known) = (client.timer.arrival, apus_ticks().since(core.ticks.ticks(microseconds: age * 1000)))
+        client.timer.arrival = min(start, max(known, start.since(requests.blindTicks)))
+    }
+
+    /// Called after each run of a client's requests, when its replies are sent or held.
+    @inline(__always)
+    func timeRun(of client: Client, isInterrupted: Bool) {
+        guard !isInterrupted, !client.timer.isOpen, client.held == nil, !client.isRemote else {
+            return timeWait(of: client)
+        }
+        let count = client.timer.takeCount(ofTotal: client.commandCount)
+        guard count > 0, client.hasSentRequest else { return }
+        let (arrival, start, kind) = (client.timer.arrival, client.timer.partStart, requests.kind(of: client))
+        if !requests.countQuick(count, of: kind, queueTicks: start.since(arrival), runTicks: apus_ticks().since(start))
+        {
+            endRequests(of: client, count: count)
+        }
+    }
+
+    /// Called when a client may have begun or ended a wait.
+    @inline(never)
+    func timeWait(of client: Client) {
+        guard !client.isClosed else { return }
+        if let held = client.held {
+            // When the disk has the changes, `mayReleaseAny` turns to the quorum.
+            if !client.timer.isOpen || client.timer.part != .quorum {
+                time(client, as: held.fileOffset > 0 ? .disk : .quorum)
+            }
+            return
+        }
+        switch client.suspension {
+        case nil: endRequests(of: client)
+        case .keys: time(client, as: nil)
+        case .forwarded: time(client, as: client.waitsForData ? nil : .forwarding)
+        case .parts, .longCommand, .stalled: time(client, as: client.waitsForConfirmation ? nil : .execution)
+        case .postponed(.busy), .postponed(.lock): time(client, as: .locks)
+        case .postponed(.disk): time(client, as: .disk)
+        case .postponed(.conditions), .postponed(.pause):
+            time(client, as: core.conditions.current.pauses[.slowDisk] == nil ? .queue : .disk)
+        }
+    }
+
+    func time(_ client: Client, as part: RequestPart?) {
+        client.timer.turn(to: part, at: apus_ticks(), requests.microsecondsPerTick)
+    }
+
+    /// Counts the requests of a client that has got its replies, or has left without them.
+    @inline(never)
+    func endRequests(of client: Client, count known: Int? = nil) {
+        let (wasOpen, count) = (client.timer.isOpen, known ?? client.timer.takeCount(ofTotal: client.commandCount))
+        let parts = client.timer.close(at: apus_ticks(), requests.microsecondsPerTick)
+        // A refused command and a step of a transaction across shards are not in the count.
+        guard count > 0 ? client.hasSentRequest : wasOpen && !client.sendsChanges, !client.isApplier else { return }
+        if requests.count(max(1, count), of: requests.kind(of: client), parts, at: executor.now) {
+            logSlowRequest(of: client, parts, commandCount: count)
+        }
+    }
+
+    private func logSlowRequest(of client: Client, _ parts: RequestParts, commandCount: Int) {
+        let details =
+            [("port", requests.kind(of: client).portName), ("database", "\(client.database)")]
+            + [("user", client.user?.name.text ?? ""), ("commands", "\(commandCount)")]
+            + [("cause", parts.longest.name), ("node", awaitedNode(of: client, for: parts.longest) ?? "")]
+            + RequestPart.allCases.map { ($0.name + "_usec", "\(Int64(parts[$0]))") }
+        executor.logger.noteSlowRequest(
+            commandCount > 0 ? client.lastCommand : nil,
+            of: client,
+            microseconds: Int64(parts.total),
+            details: details.flatMap { [$0, $1] }
+        )
+    }
+
+    /// The address of the member that has answered last, or of the replica that has completed the quorum.
+    private func awaitedNode(of client: Client, for part: RequestPart) -> String? {
+        guard part != .quorum else {
+            let replicas = node.replication.replicas.filter { $0.phase == .online }
+            return replicas.max { $0.offset < $1.offset }?.address.description
+        }
+        guard part == .forwarding, let id = client.forwarder?.awaitedNode, let map = core.conditions.current.slotMap,
+            let endpoint = map.members.first(where: { $0.id == id }).flatMap({ map.endpoint(of: $0.index) })
+        else { return nil }
+        return SocketAddress(host: endpoint.ip, port: Int(endpoint.port == 0 ? endpoint.tlsPort : endpoint.port))
+            .description
+    }
+}
+
+extension Client {
+    /// Whether the last command is one of an application, and not one of a tool or of another node.
+    fileprivate var hasSentRequest: Bool {
+        @inline(__always) get {
+            guard let command = lastCommand else { return false }
+            return (command.usesData || command.flags.contains(.pubsub)) && !sendsChanges && command.group != .cluster
+        }
+    }
+}
