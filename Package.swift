@@ -226,7 +226,7 @@ let package = Package(
         tests(of: "Protocol", with: "Keyspace"),
         tests(of: "Kernels", with: "Protocol"),
         tests(of: "Keyspace", with: "Protocol"),
-        tests(of: "Cluster", with: "Protocol", "Coordination", "Simulator"),
+        tests(of: "Cluster", with: "Protocol", "Coordination", "Simulator", "Archive", "ArchiveRules"),
         tests(of: "Scripting", with: "Protocol"),
         tests(of: "Persistence", with: "Protocol", "Keyspace"),
         tests(of: "Configuration", with: "Protocol"),

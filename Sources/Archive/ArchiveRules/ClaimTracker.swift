@@ -17,7 +17,7 @@ package struct ClaimTracker: Sendable {
     private var mapped = Claim()
     /// Nil outside a cluster.
     private var map: SlotMap?
-    /// Whether the node has served clients or followed a primary since its start.
+    /// Whether the node has served clients or followed a primary since it last had to doubt its data.
     private var hasRejoined = false
     private var hasServed = false
     /// For each slot, the last node that was known to own it; empty while the archive is off.
@@ -45,7 +45,8 @@ package struct ClaimTracker: Sendable {
     package mutating func adopt(_ map: SlotMap, epoch: UInt64, isArchiving: Bool) -> Set<UInt64> {
         let hasOlderGateway = map.gatewayObstacle == nil && map.members.contains { $0.lacks(.logicalClock) }
         // A primary that has restarted with older data waits to be replaced. These data were never those of its shard.
-        if map.health == .ok || !map.isPrimary { hasRejoined = true }
+        // Its files may even be from its time as a replica, so it can begin to wait after it has followed a primary.
+        hasRejoined = map.health == .ok || !map.isPrimary || hasRejoined && !map.isYielding
         let former = exchange(&mapped, with: hasOlderGateway || !hasRejoined ? Claim() : Claim(map, epoch: epoch))
         isPromoted = exchange(&wasReplica, with: !map.isPrimary) && !mapped.isEmpty
         if map.health == .ok, !claim.isEmpty { hasServed = true }

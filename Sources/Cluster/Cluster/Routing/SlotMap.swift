@@ -53,6 +53,8 @@ public final class SlotMap: Sendable {
     /// Why slots have come to that shard, or have left it.
     package let journal: SlotJournal
     public let health: ClusterHealth
+    /// Whether this primary waits for a replica to replace it, because its data may be old.
+    package let isYielding: Bool
     public let allowsReadsWhenDown: Bool
     public let allowsShardPubSubWhenDown: Bool
     public let preferredEndpoint: EndpointType
@@ -92,7 +94,7 @@ public final class SlotMap: Sendable {
         isPrimary = state.myself.isPrimary
         primary = state.myself.replicaOf
         (shard, journal) = (state.myself.shard, state.core.journal)
-        health = state.health
+        (health, isYielding) = (state.health, state.isYielding)
         allowsReadsWhenDown = state.configuration.allowsReadsWhenDown
         allowsShardPubSubWhenDown = state.configuration.allowsShardPubSubWhenDown
         preferredEndpoint = state.configuration.preferredEndpoint
@@ -147,7 +149,7 @@ public final class SlotMap: Sendable {
         isPrimary = map.isPrimary
         primary = map.primary
         (shard, journal) = (map.shard, map.journal)
-        health = .fail
+        (health, isYielding) = (.fail, false)
         allowsReadsWhenDown = map.allowsReadsWhenDown
         allowsShardPubSubWhenDown = map.allowsShardPubSubWhenDown
         preferredEndpoint = map.preferredEndpoint
@@ -175,7 +177,7 @@ public final class SlotMap: Sendable {
     public init(importing slots: SlotSet) {
         (endpoints, migrating, importing) = ([], [:], [:])
         owners = (0..<slotCount).map { slots.contains($0) ? NodeIndex.myself.rawValue : .max }
-        (isPrimary, primary, health) = (true, nil, .ok)
+        (isPrimary, primary, health, isYielding) = (true, nil, .ok, false)
         (shard, journal) = (nil, SlotJournal())
         (allowsReadsWhenDown, allowsShardPubSubWhenDown) = (false, false)
         preferredEndpoint = .ip
