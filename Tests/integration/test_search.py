@@ -437,3 +437,14 @@ class TestGraphs:
             is_done.set()
             writer.join()
         self.wait_and_check(node)
+
+
+def test_a_user_without_database_0_changes_no_index(start):
+    node = start("apus")
+    assert node.call("FT.CREATE", "i", "SCHEMA", "t", "TEXT") == "OK"
+    node.call("ACL", "SETUSER", "jobs", "on", "nopass", "~*", "+@all", "db=8")
+    with node.wire() as wire:
+        wire.pipeline([("AUTH", "jobs", "any"), ("SELECT", 8)])
+        replies = wire.pipeline([("FT.DROPINDEX", "i"), ("FT.DROP", "i"), ("FT.ALIASADD", "other", "i")])
+
+    assert all(is_error(reply, "NOPERM") for reply in replies) and node.call("FT._LIST") == ["i"]

@@ -172,7 +172,7 @@ struct Init: ParsableCommand {
         }
     }
 
-    /// The search indexes cover database 0, but a client can drop them from any database.
+    /// The search indexes cover database 0, but a client can list and describe them from any database.
     private static func rights(in databases: [Int]) -> String {
         "\(programRights)\(databases.contains(0) ? "" : " -@search") db=\(databases.map { "\($0)" }.joined(separator: ","))"
     }

@@ -17,7 +17,7 @@ const rowCount = 10;
 const pauseMilliseconds = 1100;
 /** The commands of the console and of replicas would fill the ranks of a quiet cluster. */
 const ownCommands =
-  /^(info|metrics|auth|hello|replconf|(cluster|client|hotkeys|slowlog|commandlog|latency)\|.*|config\|get|(acl|function)\|list)$/;
+  /^(info|metrics|auth|hello|replconf|(cluster|client|hotkeys|slowlog|latency)\|.*|config\|get|(acl|function)\|list)$/;
 
 /** @param {import("../base/api.js").Session} session */
 export function activityPage(session) {
