@@ -21,7 +21,7 @@ groups:
           summary: "A script blocks keys of {{ $labels.instance }}. Send SCRIPT KILL or FUNCTION KILL."
       - alert: ApusRefusesCommands
         # The other kinds have alerts of their own.
-        expr: apus_finding{job="apus", severity="error", kind!~"cluster-down|slow-script|failing-disk|diverged-replica|lost-data"}
+        expr: apus_finding{job="apus", severity="error", kind!~"cluster-down|slow-script|failing-disk|diverged-replica|lost-data|different-secret"}
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -195,6 +195,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} confirms writes with too few copies since a recovery. Start new nodes."
+      - alert: ApusDifferentSecret
+        expr: apus_finding{job="apus", kind="different-secret"}
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} and some members have different cluster secrets. Run apus cluster check."
+      - alert: ApusRiskySetting
+        expr: apus_finding{job="apus", kind="risky-setting"}
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A setting of {{ $labels.instance }} is probably a mistake that destroys data. Run apus cluster check."
       - alert: ApusSlotMigrationFailed
         expr: delta(apus_slot_migrations{job="apus", direction="export", state="failed"}[15m]) > 0
         labels: {severity: warning}

@@ -325,6 +325,26 @@ tests:
         eval_time: 11m
         exp_samples: [{labels: '{job="apus", instance="bad", kind="lowered-quorum", severity="warning"}', value: 1}]
 
+  - name: ApusDifferentSecret
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="different-secret"}', values: 1x3}
+      - {series: 'apus_finding{job="apus", instance="good", kind="risky-setting"}', values: 1x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusDifferentSecret", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="critical"}', value: 1}]
+
+  - name: ApusRiskySetting
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="risky-setting"}', values: 1x3}
+      - {series: 'apus_finding{job="apus", instance="good", kind="large-key"}', values: 1x3}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusRiskySetting", alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="apus", instance="bad", severity="warning"}', value: 1}]
+
   - name: ApusSlotMigrationFailed
     interval: 1m
     input_series:

@@ -202,3 +202,16 @@ def test_a_lowered_quorum(start, tmp_path):
 
     finding(shop, "lowered-quorum")
     assert "ApusQuorumLowered" in alerts(shop, tmp_path)
+
+
+def test_a_half_changed_secret(start, tmp_path):
+    shop = Shop(start, tmp_path, 0)
+    file, node = shop.folder / "cluster-secret", shop.nodes[-1]
+    file.write_text("a new secret, which only one node reads\n")
+    assert shop.call(node, "CONFIG", "SET", "cluster-secret-file", str(file)) == "OK"
+
+    remedy = shop.remedy("different-secret")
+    wait_for(lambda: "ApusDifferentSecret" in alerts(shop, tmp_path), 30, 0.5)
+
+    paste(remedy)
+    shop.lacks("different-secret")
