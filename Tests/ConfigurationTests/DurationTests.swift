@@ -5,11 +5,11 @@ import Testing
 
 @Suite struct `A duration` {
     @Test(arguments: [
+        ("archive-retention", "4w", "28d"), ("standby-delay", "1h30m", "5400s"), ("archive-interval", "0.5s", "500ms"),
         ("gateway-timeout", "30s", "30000"), ("gateway-timeout", "30", "30"), ("timeout", "1h30m", "5400"),
         ("timeout", "1.5min", "90"), ("lfu-decay-time", "2H", "120"), ("slowlog-log-slower-than", "10ms", "10000"),
         ("slowlog-log-slower-than", "-1", "-1"), ("ts-retention-policy", "2w", "1209600000"),
         ("search-timeout", "9999d", "2147483647"), ("save", "15m 1 60 5", "900 1 60 5"),
-        ("archive-retention", "2w", "2w"),
     ])
     func `is shown in the form of its directive`(name: String, value: String, expected: String) throws {
         #expect(shown(name, in: try load("\(name) \(value)")) == expected)

@@ -26,6 +26,14 @@ public struct ArchiveSettings: Equatable, Sendable {
         // The bound leaves room for sums with times.
         return count.flatMap { $0 < 1 << 59 ? Int64($0) : nil }
     }
+
+    /// Returns a duration in a form that version 1.3 reads. A shared setting reaches such members as text.
+    static func plainSpelling(_ text: String) -> String {
+        let unit = text.drop(while: \.isNumber).lowercased()
+        guard !["", "ms", "s", "m", "h", "d"].contains(unit), let count = milliseconds(text) else { return text }
+        let units: [(length: Int64, name: String)] = [(86_400_000, "d"), (3_600_000, "h"), (1000, "s")]
+        return units.first { count.isMultiple(of: $0.length) }.map { "\(count / $0.length)\($0.name)" } ?? "\(count)ms"
+    }
 }
 
 /// The place that `archive-url` names.
@@ -103,7 +111,7 @@ extension Directive {
         Directive(
             "archive-interval",
             \.archive.interval,
-            .text { text in
+            .text(spelled: .asPlainDuration) { text in
                 (100...3_600_000).contains(ArchiveSettings.milliseconds(text) ?? 0)
                     ? nil : "argument must be seconds, or a duration from 100ms to 1h"
             }
@@ -112,7 +120,7 @@ extension Directive {
         Directive(
             "archive-retention",
             \.archive.retention,
-            .text { text in
+            .text(spelled: .asPlainDuration) { text in
                 ArchiveSettings.milliseconds(text) != nil
                     ? nil : "argument must be seconds, or a duration such as 36h or 7d"
             }

@@ -214,6 +214,7 @@ extension Kind where Value == String {
     /// - Parameter objection: returns the reason why a text is invalid; nil if it is valid.
     static func text(
         whenEmpty: EmptyText = .unset,
+        spelled: Spelling = .asGiven,
         _ objection: @escaping @Sendable (String) -> String? = { _ in nil }
     ) -> Kind {
         Kind(
@@ -222,12 +223,14 @@ extension Kind where Value == String {
                     throw Refusal("argument must be valid UTF-8 text")
                 }
                 if let reason = objection(text) { throw Refusal(reason) }
-                return text
+                return spelled == .asGiven ? text : ArchiveSettings.plainSpelling(text)
             },
             show: { Array($0.utf8) },
             write: { $0.isEmpty && whenEmpty == .unset ? nil : quoted(Array($0.utf8)) }
         )
     }
+
+    enum Spelling { case asGiven, asPlainDuration }
 
     /// The name of a file or directory without a path.
     static func fileName(of name: String, as noun: String = "filename", mayBeEmpty: Bool = false) -> Kind {

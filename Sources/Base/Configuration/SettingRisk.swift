@@ -22,7 +22,7 @@ extension Configuration {
         // Other programs count a retention in days, and write months as `M` or `m`.
         let digits = archive.retention.prefix(while: \.isNumber)
         let (count, unit) = (Int(UInt32(digits) ?? 0), archive.retention[digits.endIndex...])
-        if count > 0, unit == "M" || unit == "m" && count <= 24 {
+        if count > 0, unit == "M" || unit == "m" && count <= 36 && count != 30 {
             add("archive-retention", meant: "\(count * 31)d", "\(count)\(unit) keeps backups for \(count) minutes")
         } else if unit.isEmpty, count < 86_400, !count.isMultiple(of: 3600) {
             add("archive-retention", meant: "\(count)d", "\(count) keeps backups for \(count) seconds")

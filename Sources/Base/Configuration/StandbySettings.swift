@@ -43,7 +43,7 @@ extension Directive {
         Directive(
             "standby-delay",
             \.standby.delay,
-            .text {
+            .text(spelled: .asPlainDuration) {
                 ArchiveSettings.milliseconds($0) != nil ? nil : "argument must be seconds, or a duration such as 30m"
             }
         )

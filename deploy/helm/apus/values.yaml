@@ -27,6 +27,7 @@ storage:
 # Further directives of docs/configuration.md, such as `maxmemory-policy: allkeys-lru`. They override those of the chart.
 # A list repeats a directive whose lines add up, as in `user: ["app on #SHA256_OF_THE_PASSWORD ~* &* +@all -@admin", …]`.
 # It becomes one line for a directive with several words, as in `noeviction-databases: [3, 8-15]`. Other lists are refused.
+# A value replaces the recommended one, so keep 8-15 in that list.
 # $(NAME) stands for a variable of `extraEnv`.
 # The chart has the settings of recommended.yaml. Only a new release gets those with `isForNewClusters`, and `helm upgrade` does
 # not change them. For an existing cluster under Argo CD or `helm template`, set its present values here (docs/install.md).

@@ -6,18 +6,23 @@
 struct SecretChange: Sendable {
     /// Whether a member has shown the present secret.
     private var knowsSecret = PerMember(initially: false)
-    /// The members that have answered with another secret since their last packet with the present one.
-    private(set) var dissenters: Set<NodeIndex> = []
+    /// The members that have answered with another secret since their last packet with the present one, and when.
+    private var dissenters: [NodeIndex: Instant] = [:]
+
+    /// A member that refuses the secret fails, too, but shows its own at each new attempt. A dead one does not.
+    func membersWithOtherSecretCount(_ core: ClusterCore) -> Int {
+        dissenters.count { !core.nodes[$0.key].isFailed || $0.value > core.now - .seconds(10) }
+    }
 
     mutating func remove(_ member: NodeIndex) {
         knowsSecret.remove(member)
-        dissenters.remove(member)
+        dissenters[member] = nil
     }
 
     /// Records that the other end of a link has shown a former or a wrong secret.
     mutating func noteOtherSecret(on id: LinkID, _ core: ClusterCore) {
         let member = core.links.contains(id) ? core.links[id].node : nil
-        if let member, !core.nodes[member].isInHandshake { dissenters.insert(member) }
+        if let member, !core.nodes[member].isInHandshake { dissenters[member] = core.now }
     }
 
     /// Applies a new secret.
@@ -26,7 +31,7 @@ struct SecretChange: Sendable {
     ///   again, so that their nodes see the new secret.
     mutating func begin(outdating outdated: [LinkID], _ core: inout ClusterCore) {
         knowsSecret.removeAll()
-        dissenters = []
+        dissenters = [:]
         for link in core.links.links { core.links[link.id].hasFormerSecret = false }
         for id in outdated where core.links.contains(id) {
             if core.links[id].direction == .outbound {
@@ -53,7 +58,7 @@ struct SecretChange: Sendable {
 
     /// Records that a member has sent a packet on a link with the present secret.
     mutating func noteSecret(of index: NodeIndex, _ core: inout ClusterCore) {
-        if !dissenters.isEmpty { dissenters.remove(index) }
+        if !dissenters.isEmpty { dissenters[index] = nil }
         guard !knowsSecret[index] else { return }
         knowsSecret[index] = true
         for case let link? in [core.nodes[index].outbound, core.nodes[index].inbound]

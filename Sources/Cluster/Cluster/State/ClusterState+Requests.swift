@@ -34,7 +34,7 @@ extension ClusterState {
     // MARK: Members
 
     public var membersWithoutSecretCount: Int { secretChange.membersWithoutSecretCount(core) }
-    package var membersWithOtherSecretCount: Int { secretChange.dissenters.count }
+    package var membersWithOtherSecretCount: Int { secretChange.membersWithOtherSecretCount(core) }
 
     public mutating func confirm(_ id: NodeID, host: String, port: Int, after time: Instant, at now: Instant) -> Bool {
         core.now = now

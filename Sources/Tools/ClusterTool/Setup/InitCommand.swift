@@ -115,7 +115,12 @@ struct Init: ParsableCommand {
         let userLines = zip(users, passwords).map { "user \($0.0) on >\($1) \($0.1)" }
         var files = ["apus.conf": try text(in: folder, userLines), "cluster-secret": randomID() + randomID()]
         for (user, password) in zip(users, passwords) { files["\(user.0)-password"] = password }
-        let certified = tls ? try hosts(besides: tlsHost + ["localhost", "127.0.0.1", "::1"]).resolved() : nil
+        let certified =
+            tls
+            ? try hosts(
+                besides: tlsHost + ["localhost", "127.0.0.1", "::1"]
+                    + httpAddresses.filter { !Self.wildcards.contains($0) }
+            ).resolved() : nil
         if let certified { files.merge(try certificates(for: certified.hosts)) { $1 } }
         if let name = files.keys.sorted().first(where: { Files.modificationTime("\(folder)/\($0)") != nil }) {
             throw AdminError("\(folder)/\(name) exists, so no file was written. Name another folder.")
@@ -215,14 +220,20 @@ struct Init: ParsableCommand {
             """
     }
 
+    private static let wildcards = ["0.0.0.0", "::"]
+
+    private var httpAddresses: [String] {
+        httpBind.flatMap { $0.split { $0 == "," || $0 == " " } }.map { String($0.drop { $0 == "-" }) }
+            .map { ["*": "0.0.0.0", "::*": "::"][$0] ?? $0 }
+    }
+
     private func httpLines() throws -> String {
         guard !httpBind.isEmpty else {
             return "# The console and /metrics serve other machines only with `http-bind` and `http-hosts`."
         }
-        let words = httpBind.flatMap { $0.split { $0 == "," || $0 == " " } }.map { String($0.drop { $0 == "-" }) }
-        let given = words.map { ["*": "0.0.0.0", "::*": "::"][$0] ?? $0 }.compactMap(IPAddress.canonical)
-        let areWildcards = Set(given.map(["0.0.0.0", "::"].contains))
-        guard given.count == words.count, areWildcards.count == 1 else {
+        let given = httpAddresses.compactMap(IPAddress.canonical)
+        let areWildcards = Set(given.map(Self.wildcards.contains))
+        guard given.count == httpAddresses.count, areWildcards.count == 1 else {
             throw ValidationError("--http-bind needs IP addresses of the machines, or only 0.0.0.0 or :: for all.")
         }
         // A machine skips an address with a hyphen if that is not its own.
