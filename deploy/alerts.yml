@@ -63,7 +63,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a large key, such as a growing queue. apus cluster check and MEMORY LARGEKEYS name it."
       - alert: ApusSlowReader
-        expr: apus_finding{job="apus", kind="slow-reader"}
+        # The finding ends a minute after the node has closed the subscriber.
+        expr: max_over_time(apus_finding{job="apus", kind="slow-reader"}[5m])
         for: 2m
         labels: {severity: warning}
         annotations:

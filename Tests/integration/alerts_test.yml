@@ -99,7 +99,7 @@ tests:
   - name: ApusSlowReader
     interval: 1m
     input_series:
-      - {series: 'apus_finding{job="apus", instance="bad", kind="slow-reader", severity="warning"}', values: 1x3}
+      - {series: 'apus_finding{job="apus", instance="bad", kind="slow-reader", severity="warning"}', values: 1 stale}
       - {series: 'apus_finding{job="apus", instance="good", kind="large-key", severity="warning"}', values: 1x3}
     promql_expr_test:
       - expr: count without (alertname, alertstate, kind) (ALERTS{alertname="ApusSlowReader", alertstate="firing"})

@@ -177,16 +177,22 @@ def test_leaked_connections(shop, tmp_path):
     node = shop.nodes[0]
     shop.set("maxclients", 200)
     with contextlib.ExitStack() as stack:
+        wire = stack.enter_context(shop.wire(node, node.gateway_port))
+        wire.call("CLIENT", "SETNAME", "billing")
         while int(shop.call(node, "INFO", "clients").split(b"connected_clients:")[1].split()[0]) < 184:
-            wire = stack.enter_context(shop.wire(node, node.gateway_port))
-            wire.pipeline([("CLIENT", "SETNAME", "billing"), ("PING",)])
+            stack.enter_context(shop.wire(node, node.gateway_port)).call("CLIENT", "SETNAME", "billing")
         found = finding(shop, "many-clients", 'come from 127.0.0.1 (name "billing", user "admin")')
         assert "ApusNearClientLimit" in alerts(shop, tmp_path, node)
         group = top(shop)["activity"]["connections"][0]
         assert (group["name"], group["count"] > 150, group["memoryBytes"] > 150_000) == ("billing", True, True)
 
-        paste(found["remedy"].split("leaks")[1])
+        consumer = stack.enter_context(shop.wire(node, node.gateway_port))
+        consumer.call("CLIENT", "SETNAME", "billing")
+        consumer.send(command("BLPOP", "invoices", 0))
+        time.sleep(5)
+        paste(shop.remedy("many-clients", "closes its idle ones").split("leaks")[1])
         shop.lacks("many-clients")
+        assert shop.gateway("RPUSH", "invoices", "first") == 1 and consumer.read() == [b"invoices", b"first"]
         with pytest.raises((ConnectionError, Closed)):
             wire.send(command("PING"))
             wire.read()

@@ -124,3 +124,26 @@ def test_top_names_binary_keys_exactly_and_shows_no_zero_for_a_silent_node(start
     assert text.startswith("LATENCY") and "The latency of 1 node is unknown." in text
     [silent] = [node for shard in picture["shards"] for node in shard["nodes"] if node["health"] == "down"]
     assert not {"keys", "memoryBytes", "clients"} & set(silent)
+
+
+@pytest.mark.not_in_sample
+def test_requests_behind_a_waiting_one_have_its_cause_and_name_the_late_replica(start):
+    primary = start("apus", "--slowlog-log-slower-than", 300_000, "--repl-diskless-sync-delay", 0)
+    _, late = (start("apus", "--replicaof", primary.host, primary.port) for _ in range(2))
+    wait_for(lambda: primary.call("INFO", "replication").count(b"state=online") == 2, 30)
+    primary.call("CONFIG", "SET", "replica-write-quorum", 2, "replica-write-quorum-timeout", "30s")
+    wait_for(lambda: primary.call("SET", "a", 0) == "OK")
+    primary.call("COMMANDLOG", "RESET", "SLOW-REQUEST")
+
+    with primary.wire() as wire:
+        late.pause()
+        wire.send(command("SET", "a", 1) + command("PING"))
+        wait_for(lambda: b"cmd=ping" in primary.call("CLIENT", "LIST"))
+        wire.send(command("SET", "b", 1) * 20)
+        time.sleep(0.8)
+        late.resume()
+        assert [wire.read() for _ in range(22)][2:] == ["OK"] * 20
+
+    found = [(each["commands"], each["cause"], each["node"].decode()) for each in slow_requests(primary.call)]
+    assert [each[:2] for each in found] == [(b"20", b"quorum"), (b"2", b"quorum")]
+    assert found[1][2] == f"127.0.0.1:{late.port}"

@@ -34,7 +34,7 @@ struct DatabaseRights {
         if traits.contains(.namesOnlyDatabases) { return (1..<arguments.count).first { forbid(arguments[$0]) } }
         if traits.contains(.usesAllDatabases) { return (0..<databaseCount).allSatisfy(allowed.contains) ? nil : 0 }
         // Search indexes belong to database 0, whichever database is selected.
-        if command.group == .search, traits.contains(.changesDefinitions), !allowed.contains(0) { return 0 }
+        if traits.contains(.changesDefinitions), !allowed.contains(0) { return 0 }
         var named = traits.contains(.hasDatabaseAfterKey) ? [2] : []
         if traits.contains(.hasDatabaseOption) {
             named = (0..<arguments.count).dropFirst(4).filter { arguments[$0 - 1].isWord("DB") }

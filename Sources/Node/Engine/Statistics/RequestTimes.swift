@@ -32,7 +32,11 @@ package struct RequestParts: Sendable {
         self[.queue] + self[.forwarding] + self[.locks] + self[.execution] + self[.quorum] + self[.disk]
     }
 
-    package var longest: RequestPart { RequestPart.allCases.max { self[$0] < self[$1] } ?? .execution }
+    package var longest: RequestPart {
+        var longest = 0
+        for index in microseconds.indices where microseconds[index] > microseconds[longest] { longest = index }
+        return RequestPart(rawValue: longest) ?? .queue
+    }
 
     package mutating func add(_ other: RequestParts, times factor: Double = 1) {
         for index in microseconds.indices { microseconds[index] += other.microseconds[index] * factor }

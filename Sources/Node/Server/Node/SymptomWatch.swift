@@ -83,14 +83,14 @@ struct LargeKeySearch {
     }
 }
 
-/// Notices clients whose output stays large. Times are steady milliseconds.
+/// Notices clients whose output is large, and does not shrink. Times are steady milliseconds.
 struct SlowReaderWatch {
     private static let leastByteCount = 1 << 20
     private static let patienceMilliseconds: Int64 = 5000
     private static let memoryMilliseconds: Int64 = 60_000
 
-    /// Since when the output of each client has been large, by its id.
-    private var starts: [Int64: Int64] = [:]
+    /// By the id of a client: since when its output has not shrunk, and its last size.
+    private var backlogs: [Int64: (start: Int64, byteCount: Int)] = [:]
     private var lastClosing: Int64?
 
     mutating func noteClosing(at now: Int64) { lastClosing = now }
@@ -100,8 +100,12 @@ struct SlowReaderWatch {
         let behind = clients.filter {
             $0.pendingByteCount >= Self.leastByteCount && !$0.isReplica && !$0.isRemote && !$0.isOutputHeld
         }
-        starts = Dictionary(behind.map { ($0.id, starts[$0.id] ?? now) }) { $1 }
-        return starts.values.contains { now - $0 >= Self.patienceMilliseconds }
+        let former = exchange(&backlogs, with: [:])
+        for client in behind {
+            let start = former[client.id].flatMap { $0.byteCount <= client.pendingByteCount ? $0.start : nil }
+            backlogs[client.id] = (start ?? now, client.pendingByteCount)
+        }
+        return backlogs.values.contains { now - $0.start >= Self.patienceMilliseconds }
             || lastClosing.map { now - $0 < Self.memoryMilliseconds } == true
     }
 }

@@ -202,6 +202,7 @@ extension Worker {
         if client.obstacles.contains(.killed) { return close(client) }
         if isHeld(client) {
             // Read nothing now; only check whether the connection must be closed.
+            client.timer.noteUnreadInput(at: housekeeping.turnStartTicks)
             let isDone = !client.hasOutput && !client.awaitsReply
             let isLeft = client.isPeerClosed && client.endsWithPeer
             if isLeft || client.obstacles.contains(.closing) && isDone { close(client) }
@@ -235,7 +236,10 @@ extension Worker {
             flush(client)  // The client may still read the rest of a reply that leaves in pieces.
             return close(client)
         }
-        if count < 0 { client.isReadable = false }
+        if count < 0 {
+            client.isReadable = false
+            client.timer.noteEmptySocket()
+        }
         if client.isEncrypted, client.transport.tls?.hasMoreInput == true { client.isReadable = true }
         if client.isReadable, !isHeld(client) { makeReady(client) }
     }

@@ -11,7 +11,7 @@ internal import CApusSystem
 extension Worker {
     @inline(__always)
     func noteArrival(on client: Client) {
-        client.timer.arrival = housekeeping.turnStartTicks
+        client.timer.noteRead(inTurnFrom: housekeeping.turnStartTicks)
         if requests.blindTicks > 0 { predateArrival(on: client) }
     }
 
@@ -26,11 +26,11 @@ extension Worker {
     /// Called after each run of a client's requests, when its replies are sent or held.
     @inline(__always)
     func timeRun(of client: Client, isInterrupted: Bool) {
-        guard !isInterrupted, !client.timer.isOpen, client.held == nil, !client.isRemote else {
+        guard !isInterrupted, !client.timer.isOpen, !client.timer.isBehind, client.held == nil, !client.isRemote else {
             return timeWait(of: client)
         }
         let count = client.timer.takeCount(ofTotal: client.commandCount)
-        guard count > 0, client.hasSentRequest else { return }
+        guard count > 0, client.isApplication(after: count) else { return }
         let (arrival, start, kind) = (client.timer.arrival, client.timer.partStart, requests.kind(of: client))
         if !requests.countQuick(count, of: kind, queueTicks: start.since(arrival), runTicks: apus_ticks().since(start))
         {
@@ -71,7 +71,8 @@ extension Worker {
         let (wasOpen, count) = (client.timer.isOpen, known ?? client.timer.takeCount(ofTotal: client.commandCount))
         let parts = client.timer.close(at: apus_ticks(), requests.microsecondsPerTick)
         // A refused command and a step of a transaction across shards are not in the count.
-        guard count > 0 ? client.hasSentRequest : wasOpen && !client.sendsChanges, !client.isApplier else { return }
+        let isCounted = count > 0 ? client.isApplication(after: count) : wasOpen && !client.sendsChanges
+        guard isCounted || parts[.quorum] > 0, !client.isApplier else { return }
         if requests.count(max(1, count), of: requests.kind(of: client), parts, at: executor.now) {
             logSlowRequest(of: client, parts, commandCount: count)
         }
@@ -94,8 +95,11 @@ extension Worker {
     /// The address of the member that has answered last, or of the replica that has completed the quorum.
     private func awaitedNode(of client: Client, for part: RequestPart) -> String? {
         guard part != .quorum else {
-            let replicas = node.replication.replicas.filter { $0.phase == .online }
-            return replicas.max { $0.offset < $1.offset }?.address.description
+            // A client whose replies are still held has lost its connection.
+            let replica =
+                client.held == nil
+                ? node.replication.lastOfQuorum : node.replication.replicas.min { $0.offset < $1.offset }
+            return replica?.address.description
         }
         guard part == .forwarding, let id = client.forwarder?.awaitedNode, let map = core.conditions.current.slotMap,
             let endpoint = map.members.first(where: { $0.id == id }).flatMap({ map.endpoint(of: $0.index) })
@@ -106,11 +110,23 @@ extension Worker {
 }
 
 extension Client {
-    /// Whether the last command is one of an application, and not one of a tool or of another node.
-    fileprivate var hasSentRequest: Bool {
-        @inline(__always) get {
-            guard let command = lastCommand else { return false }
-            return (command.usesData || command.flags.contains(.pubsub)) && !sendsChanges && command.group != .cluster
+    /// Whether the last `count` commands look like those of an application, and not of a tool or of another node.
+    @inline(__always)
+    fileprivate func isApplication(after count: Int) -> Bool {
+        guard let command = lastCommand, !sendsChanges else { return false }
+        return command.isQuick || Self.isOfApplication(command, endingBatchOf: count)
+    }
+
+    @inline(never)
+    private static func isOfApplication(_ command: Command, endingBatchOf count: Int) -> Bool {
+        guard command.keys.isEmpty else { return true }
+        switch command.group {
+        case .cluster: return false
+        case .server: return command.flags.contains(.write) || command.flags.contains(.readonly)
+        case .scripting: return command.flags.contains(.runsScript)
+        // A pipeline often ends with PING or WAIT.
+        default:
+            return command.usesData || command.flags.contains(.pubsub) || count > 1 && !command.flags.contains(.admin)
         }
     }
 }

@@ -121,6 +121,9 @@ package final class Replication: Sendable {
     /// The replicas, in the order of their client ids.
     package var replicas: [ReplicaReport] { state.withLock { $0.replicas.sorted { $0.key < $1.key }.map(\.value) } }
 
+    /// The replica whose confirmation has last completed the write quorum.
+    var lastOfQuorum: ReplicaReport? { state.withLock { $0.replicas[writeQuorum.lastConfirmer] } }
+
     package var synchronizations: Synchronizations { state.withLock { $0.synchronizations } }
     package func resetStatistics() {
         state.withLock { ($0.synchronizations, $0.rates) = (Synchronizations(), (Rate(), Rate())) }

@@ -21,6 +21,7 @@ package final class WriteQuorum: Sendable {
     private let asked = Atomic<Int64>(0)
     /// The greatest offset for which someone waits although only changes of caches may be missing.
     private let wanted = Atomic<Int64>(0)
+    private let confirmer = Atomic<Int64>(0)
     /// No other lock is taken while it is locked.
     private let thrift = Mutex(ThriftyQuorum())
 
@@ -51,6 +52,8 @@ package final class WriteQuorum: Sendable {
 
     var replicaCount: Int { size.load(ordering: .relaxed) }
     var isOn: Bool { replicaCount > 0 }
+    /// The client id of the replica that has last advanced `confirmed`.
+    var lastConfirmer: Int64 { confirmer.load(ordering: .relaxed) }
 
     /// Whether too few replicas are known to have the changes before `offset`, so that replies about them must wait.
     func isMissing(upTo offset: Int64) -> Bool {
@@ -99,11 +102,11 @@ package final class WriteQuorum: Sendable {
         guard isOn else { return }
         let now = Clock.steadyMicroseconds()
         thrift.withLock { $0.didConfirm(id, offset: offset, at: now) }
-        if !hasConfirmed(offset) { countConfirmations(replication, at: now) }
+        if !hasConfirmed(offset) { countConfirmations(replication, at: now, after: id) }
     }
 
     /// Advances `confirmed` if possible, and wakes the workers to send held replies.
-    func countConfirmations(_ replication: Replication, at now: Int64) {
+    func countConfirmations(_ replication: Replication, at now: Int64, after id: Int64 = 0) {
         let size = size.load(ordering: .relaxed)
         guard size > 0, let offset = replication.offset(confirmedBy: size), !hasConfirmed(offset) else { return }
         let needsChoice = thrift.withLock { thrift in
@@ -115,6 +118,7 @@ package final class WriteQuorum: Sendable {
             let candidates = replication.quorumCandidates
             thrift.withLock { $0.choose(size, among: candidates, at: now) }
         }
+        confirmer.store(id, ordering: .relaxed)
         confirmed.store(offset, ordering: .releasing)
         replication.core.wakeWorkers()
         askReplicas(replication)

@@ -54,6 +54,12 @@ struct SlownessAdvice {
     var slowDisk: Advice {
         let request = slowest(for: "disk")
         let policy = ask(["CONFIG", "GET", "appendfsync"]).fields["appendfsync"]?.text
+        if request != nil, policy != "always", node.info.number("tier_reads") > 0 {
+            return (
+                "answers slowly, because the disk of its tier is too slow." + example(request),
+                "Give it a faster disk, or more `maxmemory`."
+            )
+        }
         let relief = " If a second of writes may be lost with the power, run \(settingCall("appendfsync", "everysec"))."
         return (
             "delays writes, because its disk is too slow." + example(request),
@@ -95,7 +101,14 @@ struct SlownessAdvice {
                 + "\(key["database"]?.integer ?? 0) with \(byteText(size))"
         }
         let isQueue = keys.contains { ["list", "stream", "zset"].contains($0["type"]?.text) }
-        let limit = sizes.first.map { " If the size is intended, run \(settingCall("large-key-size", $0 * 2))." }
+        // The limit is that of all nodes, so the remedies of two findings must agree.
+        let others = survey.nodes.filter { $0.id != node.id && $0.reports(.largeKey) }.map {
+            SlownessAdvice(node: $0, cluster: cluster, survey: survey).ask(["MEMORY", "LARGEKEYS"])[0].fields["bytes"]?
+                .integer ?? 0
+        }
+        let limit = (sizes + others.map { min($0, 1 << 52) }).max().map {
+            " If the size is intended, run \(settingCall("large-key-size", $0 * 2))."
+        }
         return (
             "has large keys, which delay other clients when they are read whole, saved or moved"
                 + (names.isEmpty ? "." : ": \(names.joined(separator: ", "))."),
@@ -106,30 +119,38 @@ struct SlownessAdvice {
 
     var slowReader: Advice {
         let lines = ClientLine.applications(in: ask(["CLIENT", "LIST"])).filter { $0.number("obl") >= 1 << 20 }
-        let mend = "Let its program read faster, or subscribe to fewer channels."
+        let mend = "Let its program read faster, or ask for less."
         guard let client = lines.max(by: { $0.number("obl") < $1.number("obl") }) else {
             return ("has closed a subscriber that did not read its messages.", "The log of the node names it. \(mend)")
         }
         let kind = client["flags"].contains("P") ? "subscriber" : "client"
         return (
-            "keeps \(byteText(client.number("obl"))) for the \(kind) \(client["addr"]) (\(Self.owner(client["name"], client["user"]))), which does not read them.",
+            "keeps \(byteText(client.number("obl"))) for the \(kind) \(client["addr"]) (\(Self.owner(client["name"], client["user"]))), which does not read fast enough.",
             "\(mend) To free the memory now, run \(node.address.clientCall("CLIENT", "KILL", "ID", client["id"]))."
         )
     }
 
     /// Names the program with the most connections. Both texts begin with a space, unless they are empty.
     var connections: Advice {
-        guard let group = ConnectionGroup.all(of: ClientLine.applications(in: ask(["CLIENT", "LIST"]))).first,
-            group.count >= 10
-        else { return ("", "") }
-        let words = ["CLIENT", "KILL", "IP", group.host, "USER", group.user, "TYPE", "normal"]
-        let filter =
-            (group.name.isEmpty ? [] : ["NAME", group.name]) + (group.idleCount > 0 ? ["IDLE", "60"] : ["IDLE", "1"])
-        return (
-            " \(group.count) connections with \(byteText(group.memoryBytes)) come from \(group.host) (\(Self.owner(group.name, group.user))).",
-            " If that program leaks connections, mend its pool, and close the idle ones with "
-                + "\(toolCall("send", "--node", node.address, sending: words + filter))."
+        let lines = ClientLine.applications(in: ask(["CLIENT", "LIST"]))
+        guard let group = ConnectionGroup.all(of: lines).first, group.count >= 10 else { return ("", "") }
+        let text =
+            " \(group.count) connections with \(byteText(group.memoryBytes)) come from \(group.host) (\(Self.owner(group.name, group.user)))."
+        let mend = " If that program leaks connections, mend its pool, and restart it."
+        // The flag N spares subscribers, blocked consumers and transactions. No filter selects the clients without a name.
+        let plain = lines.filter { $0.host == group.host && $0["user"] == group.user && $0["flags"] == "N" }
+        let ages = plain.filter { $0["name"] == group.name }.map { $0.number("idle") }.sorted()
+        guard ages.count > group.count / 2, case let age = min(ages[ages.count / 2], 60), age >= 5,
+            !group.name.isEmpty || plain.allSatisfy({ $0["name"].isEmpty })
+        else { return (text, mend) }
+        let words = ["CLIENT", "KILL", "IP", group.host, "USER", group.user, "FLAGS", "N", "IDLE", "\(age)"]
+        let call = toolCall(
+            "send",
+            "--node",
+            node.address,
+            sending: words + (group.name.isEmpty ? [] : ["NAME", group.name])
         )
+        return (text, "\(mend) Until then, \(call) closes its idle ones.")
     }
 
     private static func owner(_ name: String, _ user: String) -> String {
