@@ -147,3 +147,16 @@ def test_requests_behind_a_waiting_one_have_its_cause_and_name_the_late_replica(
     found = [(each["commands"], each["cause"], each["node"].decode()) for each in slow_requests(primary.call)]
     assert [each[:2] for each in found] == [(b"20", b"quorum"), (b"2", b"quorum")]
     assert found[1][2] == f"127.0.0.1:{late.port}"
+
+
+def test_new_keys_do_not_make_check_search_all_slots(start):
+    nodes = first, second = start("apus", cluster=True), start("apus", cluster=True)
+    first.add_slots(0, 8191)
+    second.add_slots(8192, 16383)
+    first.meet(second)
+    wait_for(lambda: all(b"cluster_state:ok" in node.call("CLUSTER", "INFO") for node in nodes), 30)
+
+    with first.wire() as wire, Repeater(lambda number: wire.call("SET", f"{{b}}{number}", 1)):
+        tool.run("check", first, code=3)
+
+    assert b"countkeysinslot" not in first.call("INFO", "commandstats")

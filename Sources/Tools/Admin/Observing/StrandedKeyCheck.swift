@@ -45,10 +45,23 @@ struct StrandedKeyCheck: Sendable {
         return owned.subtracting(node.line.slots).subtracting(SlotSet(survey.openSlots.map(\.slot)))
     }
 
-    /// One command spares thousands, if the server has it and the number of keys has not changed since the survey.
+    /// One command spares thousands, if the server has it. Clients may add and remove keys meanwhile, so it stands between
+    /// two counts of all keys.
     private func hasOnlyOwnKeys(_ node: Survey.Node) throws -> Bool {
-        let slots = try cluster.connection(to: node).attempt("CLUSTER", "SLOT-STATS", "SLOTSRANGE", 0, slotCount - 1)
-        return slots.elements.reduce(0) { $0 &+ ($1[1].fields["key-count"]?.integer ?? 0) } == node.info.keyCount
+        let requests: [Request] = [
+            ["INFO", "keyspace"], ["CLUSTER", "SLOT-STATS", "SLOTSRANGE", "0", "16383"], ["INFO", "keyspace"],
+        ]
+        var fits = false
+        for _ in 0..<3 {
+            let replies = try cluster.connection(to: node).pipeline(requests)
+            guard replies.allSatisfy({ $0.error == nil }) else { return false }
+            let (before, after) = (InfoFields(replies[0]).keyCount, InfoFields(replies[2]).keyCount)
+            let own = replies[1].elements.reduce(0) { $0 &+ ($1[1].fields["key-count"]?.integer ?? 0) }
+            if before == after { return own == before }
+            fits = own >= min(before, after)
+            if fits { break }
+        }
+        return fits
     }
 
     /// Returns the number of keys in each of these slots that has any.
