@@ -70,11 +70,11 @@ groups:
         annotations:
           summary: "A client of {{ $labels.instance }} does not read its messages or replies. apus cluster check names it."
       - alert: ApusNearClientLimit
-        expr: redis_connected_clients{job="apus"} / redis_max_clients > 0.9
+        expr: redis_connected_clients{job="apus"} / redis_max_clients > 0.9 or on (job, instance) apus_finding{job="apus", kind="many-clients"}
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} will soon refuse clients. apus cluster check names the program with the most connections."
+          summary: "{{ $labels.instance }} has very many connections. apus cluster check names the program with the most connections."
       - alert: ApusRejectsConnections
         expr: increase(redis_rejected_connections_total{job="apus"}[5m]) > 0
         labels: {severity: warning}

@@ -20,6 +20,16 @@ import Testing
         #expect(times.count == 3)
     }
 
+    @Test func `has the same steps if one run has answered it`() {
+        var (meter, times) = (RequestMeter(Ticks(perMicrosecond: 1, now: { 0 })), RequestTimes())
+        for time in Array(0..<300) + stride(from: 300, to: 100_000, by: 97) + [99_999] {
+            let isQuick = meter.countQuick(2, of: 4, queueTicks: 0, runTicks: UInt64(time))
+            #expect(isQuick)
+            times.count(2, takingMicroseconds: time)
+        }
+        #expect(meter.total[4].steps.elementsEqual(times.steps, by: ==))
+    }
+
     @Test func `has no percentile without requests`() { #expect(RequestTimes().percentile(99) == nil) }
 
     @Test func `is split into its parts, without the wait for data`() {

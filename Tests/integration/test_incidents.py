@@ -107,9 +107,17 @@ def test_a_slow_disk(shop, tmp_path):
 @covers("slow-requests")
 def test_a_long_command(shop, tmp_path):
     primary = shop.shard("b")[0]
-    script = "local last = redis.call('TIME') repeat local now = redis.call('TIME') until (now[1] - last[1]) * 1e6 + now[2] - last[2] > 2e5"
+    script, count = "for i = 1, tonumber(ARGV[1]) do end", 1_000_000
 
-    with repeating(shop, primary, ("EVAL", script, 1, "b")):
+    def microseconds():
+        shop.call(primary, "SLOWLOG", "RESET")
+        shop.call(primary, "EVAL", script, 1, "b", count)
+        return max([entry[2] for entry in shop.call(primary, "SLOWLOG", "GET") if entry[3][0] == b"EVAL"], default=0)
+
+    while min(microseconds(), microseconds()) < 150_000:
+        count *= 2
+
+    with repeating(shop, primary, ("EVAL", script, 1, "b", count)):
         found = finding(shop, "slow-requests", "commands take long")
         assert "ApusCauseOfSlowness" in alerts(shop, tmp_path, primary)
 

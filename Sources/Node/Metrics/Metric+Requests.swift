@@ -10,7 +10,8 @@ extension Metric {
         .histogram,
         in: .seconds,
         by: ["port", "database", "shard"],
-        help: "The time from the arrival of a request to its reply. On the port `forwarded`, the client is a gateway."
+        help:
+            "The time from the arrival of a request to its reply. On the port `forwarded`, the client is a gateway. `shard` begins CLUSTER MYSHARDID."
     ) { reading in
         reading.requests.map { kind, shard, times in
             let steps = times.steps

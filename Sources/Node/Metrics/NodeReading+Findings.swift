@@ -45,7 +45,7 @@ extension NodeReading {
             (.slowScript, conditions.hasSlowScript),
             (.paused, (isPaused(for: .client) || isPaused(for: .gateway)) || isPaused(for: .shutdown)),
             (.tooManyClients, clientCount >= configuration.maxClients),
-            (.manyClients, (1...max(1, configuration.maxClients / 5)).contains(configuration.maxClients - clientCount)),
+            (.manyClients, hasManyClients(clientCount)),
             (.staleReplica, conditions.isStale),
             (.divergedReplica, link?.hasDiverged == true),
             (.unlinkedReplica, link?.isUp == false),
@@ -91,6 +91,13 @@ extension NodeReading {
             + (port == 0 ? "" : "cluster_console_port:\(port)\r\n") + lines.joined()
             + (node.hasSharedConfigurationFile ? "cluster_shared_config_file:1\r\n" : "")
             + configuration.risks.map(\.infoLine).joined()
+    }
+
+    /// An idle connection with TLS takes so much memory that a leak can fill `maxmemory` before `maxclients`.
+    private func hasManyClients(_ count: Int) -> Bool {
+        let (limit, memory) = (configuration.maxClients, Int(clamping: configuration.maxMemory))
+        return count < limit
+            && (count >= limit - limit / 5 || count >= 1000 && memory > 0 && core.memory.clientBytes > memory / 4)
     }
 
     /// Whether the certificate of any client can bypass the passwords, on a link that names another user.

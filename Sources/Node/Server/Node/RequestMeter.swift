@@ -10,6 +10,8 @@ package struct RequestMeter {
     private static let windowMilliseconds: Int64 = 10_000
 
     private var times = InlineArray<9, RequestTimes>(repeating: RequestTimes())
+    /// The batches that one run has answered. Counting them in `times` would take nine calls into another target.
+    private var quick = InlineArray<9, QuickRequests>(repeating: QuickRequests())
     /// `total` at the start of the last window and of the present one.
     private var windowStarts: (last: [RequestTimes], present: [RequestTimes]) = ([], [])
     private var windowEnd = Int64.min
@@ -37,7 +39,7 @@ package struct RequestMeter {
     }
 
     /// In the order of `RequestKind.all`.
-    package var total: [RequestTimes] { times.indices.map { times[$0] } }
+    package var total: [RequestTimes] { times.indices.map { quick[$0].added(to: times[$0]) } }
 
     /// The same for the last 10 to 20 seconds.
     package var recent: [RequestTimes] {
@@ -46,13 +48,12 @@ package struct RequestMeter {
         return recent
     }
 
+    /// Returns the position of a client's requests in `RequestKind.all`.
     @inline(__always)
-    func kind(of session: Session) -> RequestKind {
-        let database = DatabaseMask(session.database)
-        return RequestKind(
-            session.isRemote ? .forwarded : session.isRouted ? .gateway : .ordinary,
-            caches.contains(database) ? .cache : singleShardDatabases.contains(database) ? .singleShard : .spread
-        )
+    func kind(of session: Session) -> Int {
+        let database = DatabaseMask(session.database).rawValue
+        return (session.isRemote ? 6 : session.isRouted ? 3 : 0)
+            &+ (caches.rawValue & database != 0 ? 2 : singleShardDatabases.rawValue & database != 0 ? 1 : 0)
     }
 
     @inline(__always)
@@ -60,21 +61,19 @@ package struct RequestMeter {
 
     /// Counts requests that one run has answered. Returns false, and counts nothing, if they were slow.
     @inline(__always)
-    mutating func countQuick(_ count: Int, of kind: RequestKind, queueTicks: UInt64, runTicks: UInt64) -> Bool {
+    mutating func countQuick(_ count: Int, of kind: Int, queueTicks: UInt64, runTicks: UInt64) -> Bool {
         let queue = Double(Int64(truncatingIfNeeded: queueTicks)) * microsecondsPerTick
         let run = Double(Int64(truncatingIfNeeded: runTicks)) * microsecondsPerTick
         guard queue + run < Double(min(slowMicroseconds, Slowness.leastMicroseconds)) else { return false }
-        times[kind.index].count(count, takingMicroseconds: Int(queue + run))
-        times[kind.index].parts[.queue] += queue * Double(count)
-        times[kind.index].parts[.execution] += run * Double(count)
+        quick[kind].add(count, queue: queue, run: run)
         return true
     }
 
     /// Returns whether the requests were slow.
-    mutating func count(_ count: Int, of kind: RequestKind, _ parts: RequestParts, at now: Int64) -> Bool {
+    mutating func count(_ count: Int, of kind: Int, _ parts: RequestParts, at now: Int64) -> Bool {
         let time = Int(min(parts.total, 1e15))
-        times[kind.index].count(count, takingMicroseconds: time)
-        times[kind.index].parts.add(parts, times: Double(count))
+        times[kind].count(count, takingMicroseconds: time)
+        times[kind].parts.add(parts, times: Double(count))
         if time >= max(slowMicroseconds, Slowness.leastMicroseconds) { slowness.note(parts.longest, at: now) }
         return time >= slowMicroseconds
     }
@@ -85,7 +84,34 @@ package struct RequestMeter {
     }
 
     package mutating func resetStatistics() {
+        quick = InlineArray(repeating: QuickRequests())
         (times, windowStarts, slowness) = (InlineArray(repeating: RequestTimes()), ([], []), Slowness())
+    }
+}
+
+/// Requests that have only waited in the queue, and have taken less than `Slowness.leastMicroseconds`.
+private struct QuickRequests {
+    /// By the position and the value of the first three bits of their microseconds, like the steps of `RequestTimes`.
+    private var counts = InlineArray<64, Int>(repeating: 0)
+    private var (queue, run) = (0.0, 0.0)
+
+    @inline(__always)
+    mutating func add(_ count: Int, queue: Double, run: Double) {
+        let time = Int(queue + run)
+        let shift = 61 &- (time | 4).leadingZeroBitCount
+        counts[shift &* 4 &+ time &>> shift] &+= count
+        self.queue += queue * Double(count)
+        self.run += run * Double(count)
+    }
+
+    func added(to other: RequestTimes) -> RequestTimes {
+        var times = other
+        for index in counts.indices where counts[index] > 0 {
+            times.count(counts[index], takingMicroseconds: index < 4 ? index : (4 + index % 4) << (index / 4 - 1))
+        }
+        times.parts[.queue] += queue
+        times.parts[.execution] += run
+        return times
     }
 }
 

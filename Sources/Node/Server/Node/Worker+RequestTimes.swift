@@ -72,7 +72,7 @@ extension Worker {
         let parts = client.timer.close(at: apus_ticks(), requests.microsecondsPerTick)
         // A refused command and a step of a transaction across shards are not in the count.
         let isCounted = count > 0 ? client.isApplication(after: count) : wasOpen && !client.sendsChanges
-        guard isCounted || parts[.quorum] > 0, !client.isApplier else { return }
+        guard isCounted, !client.isApplier else { return }
         if requests.count(max(1, count), of: requests.kind(of: client), parts, at: executor.now) {
             logSlowRequest(of: client, parts, commandCount: count)
         }
@@ -80,7 +80,7 @@ extension Worker {
 
     private func logSlowRequest(of client: Client, _ parts: RequestParts, commandCount: Int) {
         let details =
-            [("port", requests.kind(of: client).portName), ("database", "\(client.database)")]
+            [("port", RequestKind.all[requests.kind(of: client)].portName), ("database", "\(client.database)")]
             + [("user", client.user?.name.text ?? ""), ("commands", "\(commandCount)")]
             + [("cause", parts.longest.name), ("node", awaitedNode(of: client, for: parts.longest) ?? "")]
             + RequestPart.allCases.map { ($0.name + "_usec", "\(Int64(parts[$0]))") }
@@ -113,12 +113,12 @@ extension Client {
     /// Whether the last `count` commands look like those of an application, and not of a tool or of another node.
     @inline(__always)
     fileprivate func isApplication(after count: Int) -> Bool {
-        guard let command = lastCommand, !sendsChanges else { return false }
-        return command.isQuick || Self.isOfApplication(command, endingBatchOf: count)
+        !sendsChanges && (lastCommand?.isQuick == true || endsLikeApplication(after: count))
     }
 
     @inline(never)
-    private static func isOfApplication(_ command: Command, endingBatchOf count: Int) -> Bool {
+    private func endsLikeApplication(after count: Int) -> Bool {
+        guard let command = lastCommand else { return false }
         guard command.keys.isEmpty else { return true }
         switch command.group {
         case .cluster: return false

@@ -92,6 +92,14 @@ struct NodeCheck {
         return (text + group.text, "Close idle clients, or run \(raise).\(group.remedy)")
     }
 
+    private var connectionsInMemory: (text: String, remedy: String) {
+        let group = slowness.connections
+        return (
+            "has so many connections that they take a quarter of its maxmemory." + group.text,
+            "Close idle clients, or raise `maxmemory`." + group.remedy
+        )
+    }
+
     private var meeting: String {
         let member = survey.witnesses.first { !$0.knows(node.id) }?.address
         return member?.clientCall("CLUSTER", "MEET", node.ip, node.address.port, node.line.busPort)
@@ -175,6 +183,8 @@ struct NodeCheck {
         case .slowRequests: slowness.slowRequests
         case .slowReader: slowness.slowReader
         case .largeKey: slowness.largeKey
+        case .manyClients where node.info.number("connected_clients") < node.info.number("maxclients") / 4 * 3:
+            connectionsInMemory
         case .manyClients: crowd("will soon refuse connections, because it is near maxclients.")
         case .sickDisk:
             (
