@@ -18,6 +18,10 @@ package struct RequestMeter {
     private(set) var slowness = Slowness()
 
     let microsecondsPerTick: Double
+    /// The same, with 32 bits after the point.
+    private let fixedPointScale: UInt64
+    /// Requests of this time or more may be slow.
+    private var quickTicks: UInt64
     /// Requests enter the log from this time on.
     private var slowMicroseconds = Int.max
     private var (caches, singleShardDatabases) = (DatabaseMask(), DatabaseMask())
@@ -27,11 +31,14 @@ package struct RequestMeter {
 
     init(_ ticks: Ticks) {
         (microsecondsPerTick, momentTicks) = (1 / ticks.perMicrosecond, ticks.ticks(microseconds: 8000))
+        fixedPointScale = UInt64(microsecondsPerTick * 0x1p32)
+        quickTicks = ticks.ticks(microseconds: Int64(Slowness.leastMicroseconds))
     }
 
     mutating func adopt(_ configuration: borrowing Configuration) {
         let limit = configuration.slowlogLogSlowerThanMicroseconds
         slowMicroseconds = limit < 0 ? .max : limit
+        quickTicks = UInt64(Double(min(slowMicroseconds, Slowness.leastMicroseconds)) / microsecondsPerTick)
     }
 
     mutating func adopt(_ shard: ShardAccess) {
@@ -39,7 +46,7 @@ package struct RequestMeter {
     }
 
     /// In the order of `RequestKind.all`.
-    package var total: [RequestTimes] { times.indices.map { quick[$0].added(to: times[$0]) } }
+    package var total: [RequestTimes] { times.indices.map { quick[$0].added(to: times[$0], microsecondsPerTick) } }
 
     /// The same for the last 10 to 20 seconds.
     package var recent: [RequestTimes] {
@@ -62,10 +69,9 @@ package struct RequestMeter {
     /// Counts requests that one run has answered. Returns false, and counts nothing, if they were slow.
     @inline(__always)
     mutating func countQuick(_ count: Int, of kind: Int, queueTicks: UInt64, runTicks: UInt64) -> Bool {
-        let queue = Double(Int64(truncatingIfNeeded: queueTicks)) * microsecondsPerTick
-        let run = Double(Int64(truncatingIfNeeded: runTicks)) * microsecondsPerTick
-        guard queue + run < Double(min(slowMicroseconds, Slowness.leastMicroseconds)) else { return false }
-        quick[kind].add(count, queue: queue, run: run)
+        guard queueTicks &+ runTicks < quickTicks else { return false }
+        let microseconds = Int(truncatingIfNeeded: ((queueTicks &+ runTicks) &* fixedPointScale) >> 32)
+        quick[kind].add(UInt64(truncatingIfNeeded: count), microseconds, queueTicks: queueTicks, runTicks: runTicks)
         return true
     }
 
@@ -92,25 +98,25 @@ package struct RequestMeter {
 /// Requests that have only waited in the queue, and have taken less than `Slowness.leastMicroseconds`.
 private struct QuickRequests {
     /// By the position and the value of the first three bits of their microseconds, like the steps of `RequestTimes`.
-    private var counts = InlineArray<64, Int>(repeating: 0)
-    private var (queue, run) = (0.0, 0.0)
+    private var counts = InlineArray<64, UInt64>(repeating: 0)
+    private var (queueTicks, runTicks) = (UInt64(0), UInt64(0))
 
     @inline(__always)
-    mutating func add(_ count: Int, queue: Double, run: Double) {
-        let time = Int(queue + run)
-        let shift = 61 &- (time | 4).leadingZeroBitCount
-        counts[shift &* 4 &+ time &>> shift] &+= count
-        self.queue += queue * Double(count)
-        self.run += run * Double(count)
+    mutating func add(_ count: UInt64, _ microseconds: Int, queueTicks: UInt64, runTicks: UInt64) {
+        let shift = 61 &- (microseconds | 4).leadingZeroBitCount
+        counts[shift &* 4 &+ microseconds &>> shift] &+= count
+        self.queueTicks &+= queueTicks &* count
+        self.runTicks &+= runTicks &* count
     }
 
-    func added(to other: RequestTimes) -> RequestTimes {
+    func added(to other: RequestTimes, _ microsecondsPerTick: Double) -> RequestTimes {
         var times = other
         for index in counts.indices where counts[index] > 0 {
-            times.count(counts[index], takingMicroseconds: index < 4 ? index : (4 + index % 4) << (index / 4 - 1))
+            let microseconds = index < 4 ? index : (4 + index % 4) << (index / 4 - 1)
+            times.count(Int(clamping: counts[index]), takingMicroseconds: microseconds)
         }
-        times.parts[.queue] += queue
-        times.parts[.execution] += run
+        times.parts[.queue] += Double(queueTicks) * microsecondsPerTick
+        times.parts[.execution] += Double(runTicks) * microsecondsPerTick
         return times
     }
 }

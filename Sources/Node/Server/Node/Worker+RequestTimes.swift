@@ -4,6 +4,7 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusGateway
+internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem
 internal import CApusSystem
@@ -30,7 +31,10 @@ extension Worker {
             return timeWait(of: client)
         }
         let count = client.timer.takeCount(ofTotal: client.commandCount)
-        guard count > 0, client.isApplication(after: count) else { return }
+        // A look at the keys of the batch needs no reference counting, and is enough for most.
+        guard count > 0, !client.sendsChanges,
+            executor.call.preparedKeys.count > 0 || client.isApplication(after: count)
+        else { return }
         let (arrival, start, kind) = (client.timer.arrival, client.timer.partStart, requests.kind(of: client))
         if !requests.countQuick(count, of: kind, queueTicks: start.since(arrival), runTicks: apus_ticks().since(start))
         {
@@ -111,14 +115,9 @@ extension Worker {
 
 extension Client {
     /// Whether the last `count` commands look like those of an application, and not of a tool or of another node.
-    @inline(__always)
-    fileprivate func isApplication(after count: Int) -> Bool {
-        !sendsChanges && (lastCommand?.isQuick == true || endsLikeApplication(after: count))
-    }
-
     @inline(never)
-    private func endsLikeApplication(after count: Int) -> Bool {
-        guard let command = lastCommand else { return false }
+    fileprivate func isApplication(after count: Int) -> Bool {
+        guard let command = lastCommand, !sendsChanges else { return false }
         guard command.keys.isEmpty else { return true }
         switch command.group {
         case .cluster: return false

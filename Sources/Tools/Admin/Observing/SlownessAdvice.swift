@@ -26,12 +26,16 @@ struct SlownessAdvice {
         (try? cluster.connection(to: node).pipeline([request]).first) ?? .null
     }
 
-    /// Returns the slowest of the last requests with one of these causes.
+    /// Returns the slowest of the recent requests with one of these causes.
     private func slowest(for causes: String...) -> SlowRequest? {
         let all = ask(["COMMANDLOG", "GET", "128", "SLOW-REQUEST"]).elements.map {
             SlowRequest(entry: $0, details: $0[6].fields)
         }
-        return all.filter { causes.contains($0["cause"]) }.prefix(16).max { $0.microseconds < $1.microseconds }
+        // The log also has requests that are too quick or too old for a finding.
+        let start = (all.first?.entry[1].integer ?? 0) &- 40
+        return all.filter {
+            causes.contains($0["cause"]) && $0.microseconds >= 100_000 && $0.entry[1].integer ?? 0 > start
+        }.prefix(16).max { $0.microseconds < $1.microseconds }
     }
 
     private func example(_ request: SlowRequest?) -> String {
@@ -69,7 +73,8 @@ struct SlownessAdvice {
 
     /// Nil if the node only waits for another one that has a finding of its own.
     var slowRequests: Advice? {
-        let request = slowest(for: "queue", "locks", "execution", "forwarding")
+        // A gateway also forwards to its own node, so a cause in this node comes first.
+        let request = slowest(for: "queue", "locks", "execution") ?? slowest(for: "forwarding")
         let (text, commands) = ("answers slowly", node.address.clientCall("SLOWLOG", "GET"))
         switch request?["cause"] {
         case "forwarding":
