@@ -19,12 +19,14 @@ public struct CopiedStream: Sendable {
     public let state: StreamState
     public let messages: SavedMessages?
     public let hasReleasedEntries: Bool
+    /// See `StreamValue.savedBlockCount`.
+    public let savedBlockCount: Int
     let groups: [Group]
 
     public var hasGroups: Bool { !groups.isEmpty }
 
     init(_ log: StreamLog) {
-        state = log.state
+        (state, savedBlockCount) = (log.state, log.blocks.count - log.deadBlockCount)
         (messages, hasReleasedEntries) = (log.producers.map { SavedMessages($0) }, log.hasReleasedEntries)
         var groups: [Group] = []
         log.forEachGroup { group in
@@ -72,11 +74,12 @@ extension GradualCopy {
 }
 
 extension CopiedPart {
-    /// Visits the blocks of a stream that are in this part.
+    /// Visits the blocks of a stream that are in this part, and have entries.
     public func forEachBlock(of value: CopiedValue, _ body: (StreamID, Listpack) -> Void) {
         var position = position
+        let saved = value.nodeCount - (value.stream?.savedBlockCount ?? 0)..<value.nodeCount
         forEach { _, id, pack in
-            if position < value.nodeCount {
+            if saved.contains(position) {
                 body(StreamID(id.word64(at: 0), id.word64(at: 8)), Listpack(reading: pack))
             }
             position += 1

@@ -69,6 +69,9 @@ struct StreamLog {
 
     // MARK: Blocks
 
+    /// 1 if the first block has only deleted entries, and otherwise 0.
+    var deadBlockCount: Int { !blocks.isEmpty && StreamBlockReader(blocks[0]).count == 0 ? 1 : 0 }
+
     /// The rank of the block that could contain `id`: the last one that begins at or before it, or the first one.
     func rankOfBlock(for id: StreamID) -> Int { max(0, blocks.rank(of: BlockOrder.Bound(after: id)) - 1) }
 
@@ -263,4 +266,7 @@ public struct StreamState: Equatable, Sendable {
     public internal(set) var maxDeletedID = StreamID.zero
     /// The number of entries that were ever added. It wraps around, because a command can set it to `Int64.max`.
     public internal(set) var entriesAdded: Int64 = 0
+
+    /// `entriesAdded` within the bounds that Redis 8.10 checks when it loads a stream.
+    public var savedEntriesAdded: Int64 { entriesAdded < 0 ? .max : max(entriesAdded, Int64(count)) }
 }

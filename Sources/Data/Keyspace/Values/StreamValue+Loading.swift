@@ -3,9 +3,12 @@
 public import ApusProtocol
 
 extension StreamValue {
-    /// Visits the blocks in order, with their ids. The listpacks are valid until the next change of the stream.
+    /// The number of blocks that have entries. Redis 8.8 refuses a file with any other block.
+    public var savedBlockCount: Int { blockCount - log.deadBlockCount }
+
+    /// Visits the blocks that have entries, in order. The listpacks are valid until the next change of the stream.
     public func forEachBlock(_ body: (StreamID, Listpack) -> Void) {
-        log.blocks.forEach(in: 0..<blockCount) { body($0.id, $0.pack) }
+        log.blocks.forEach(in: log.deadBlockCount..<blockCount) { body($0.id, $0.pack) }
     }
 
     /// Appends a block.

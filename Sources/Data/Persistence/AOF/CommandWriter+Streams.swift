@@ -34,7 +34,7 @@ extension CommandWriter {
         write(key)
         write(state.lastID)
         write("ENTRIESADDED")
-        write(state.entriesAdded)
+        write(state.savedEntriesAdded)
         write("MAXDELETEDID")
         write(state.maxDeletedID)
     }

@@ -14,7 +14,7 @@ extension RDBEncoder {
         case .string:
             write(type: .string)
             write(length: UInt64(value.count))  // Not compressed, because that needs the whole string at once.
-        case .stream: if let stream = value.stream { begin(stream, blockCount: value.nodeCount) }
+        case .stream: if let stream = value.stream { begin(stream) }
         case .boxed: preconditionFailure("a boxed value is copied as a whole")
         }
     }

@@ -32,10 +32,10 @@ extension RDBEncoder {
     mutating func write(stream: StreamValue) {
         let messages = version.hasProducers ? stream.savedMessages : nil
         let type = streamType(messages, hasReleasedEntries: version.hasProducers && stream.hasReleasedEntries)
-        begin(streamOf: stream.blockCount, type)
+        begin(streamOf: stream.savedBlockCount, type)
         stream.forEachBlock { write(block: $0, $1) }
         write(stream.state, groupCount: stream.groupCount)
-        stream.forEachGroup { write($0, type) }
+        stream.forEachGroup { write($0, of: stream.state, type) }
         if type.hasMessages { write(messages ?? SavedMessages()) }
     }
 
@@ -45,14 +45,15 @@ extension RDBEncoder {
     }
 
     /// Begins a stream that comes in parts. The caller then writes the blocks, and calls `end`.
-    mutating func begin(_ stream: CopiedStream, blockCount: Int) {
-        begin(streamOf: blockCount, streamType(stream.messages, hasReleasedEntries: stream.hasReleasedEntries))
+    mutating func begin(_ stream: CopiedStream) {
+        let type = streamType(stream.messages, hasReleasedEntries: stream.hasReleasedEntries)
+        begin(streamOf: stream.savedBlockCount, type)
     }
 
     mutating func end(_ stream: CopiedStream, _ groups: CopiedGroups) {
         let type = streamType(stream.messages, hasReleasedEntries: stream.hasReleasedEntries)
         write(stream.state, groupCount: groups.count)
-        groups.forEach { write($0, type) }
+        groups.forEach { write($0, of: stream.state, type) }
         if type.hasMessages { write(stream.messages ?? SavedMessages()) }
     }
 
@@ -72,14 +73,15 @@ extension RDBEncoder {
         write(id: state.lastID)
         write(id: state.firstID)
         write(id: state.maxDeletedID)
-        write(length: UInt64(bitPattern: state.entriesAdded))
+        write(length: UInt64(state.savedEntriesAdded))
         write(length: UInt64(groupCount))
     }
 
-    private mutating func write(_ group: StreamGroup, _ type: RDBType) {
+    private mutating func write(_ group: StreamGroup, of state: StreamState, _ type: RDBType) {
         write(string: group.name)
         write(id: group.lastID)
-        write(length: UInt64(bitPattern: group.entriesRead ?? -1))
+        // Redis 8.10 refuses a group that has read more entries than were added. Valkey lets commands set such a number.
+        write(length: UInt64(bitPattern: min(group.entriesRead ?? -1, state.savedEntriesAdded)))
         write(length: UInt64(group.pendingCount))
         group.forEachPending { pending in
             write(fixed: pending.id)
