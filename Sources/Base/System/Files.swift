@@ -90,13 +90,30 @@ package enum Files {
         try syncFolder(of: target)
     }
 
+    /// Truncates a file after it has copied the end into a new file beside it, whose path it returns.
+    package static func cut(_ path: String, to byteCount: Int) throws(SystemError) -> String {
+        var number = 1
+        while unsafe access("\(path).cut-\(number)", F_OK) == 0 { number += 1 }
+        let target = "\(path).cut-\(number)"
+        do throws(SystemError) {
+            try copy(path, from: byteCount, to: target)
+            try syncFolder(of: target)
+            guard unsafe truncate(path, byteCount) == 0 else { throw SystemError("truncate \(path)") }
+        } catch {
+            remove(target)
+            throw error
+        }
+        return target
+    }
+
     /// Copies a file with its permissions, and syncs the copy.
-    private static func copy(_ path: String, to target: String) throws(SystemError) {
+    private static func copy(_ path: String, from offset: Int = 0, to target: String) throws(SystemError) {
         let source = unsafe open(path, O_RDONLY | O_CLOEXEC)
         guard source >= 0 else { throw SystemError("open \(path)") }
         defer { close(source) }
         var status = stat()
         guard unsafe fstat(source, &status) == 0 else { throw SystemError("stat \(path)") }
+        guard lseek(source, offset, SEEK_SET) == offset else { throw SystemError("lseek \(path)") }
         let file = unsafe open(target, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, status.st_mode & 0o777)
         guard file >= 0 else { throw SystemError("open \(target)") }
         defer { close(file) }

@@ -60,10 +60,9 @@ enum CheckTool {
                 do {
                     let old = contents(path)
                     let new = try old.withBytes { file in
-                        let hasPreamble = old.first == UInt8(ascii: "R") || old.first == UInt8(ascii: "V")
-                        return try AOFResealing.reseal(
+                        try AOFResealing.reseal(
                             file,
-                            from: hasPreamble
+                            from: RDBFileReader.recognizes(file)
                                 ? RDBCheck(file, name: path, now: 0, valueTypes: Feature.allValueTypes).end : 0
                         )
                     }
@@ -141,10 +140,12 @@ enum CheckTool {
                 exit(1)
             }
         }
-        guard unsafe truncate(path, cut.byteCount) == 0 else {
-            print("Failed to truncate AOF \(path)")
+        do {
+            let copy = try Files.cut(path, to: cut.byteCount)
+            print("\(cut.success)\nThe bytes after offset \(cut.byteCount) are kept in \(copy)")
+        } catch {
+            print("Failed to truncate AOF \(path): \(error)")
             exit(1)
         }
-        print(cut.success)
     }
 }

@@ -67,7 +67,7 @@ public final class AOFReader {
 
     public func append(_ bytes: Bytes) {
         guard !bytes.isEmpty else { return }
-        if case .start = phase { chooseFormat(bytes[0]) }
+        if case .start = phase { chooseFormat(bytes) }
         if case .preamble(let reader) = phase { return reader.append(bytes) }
         dropReadBytes()
         buffer.append(bytes)
@@ -80,7 +80,7 @@ public final class AOFReader {
         dropReadBytes()
         let written = unsafe buffer.fill(atMost: limit, fill)
         if case .start = phase, written > 0 {
-            chooseFormat(buffer.bytes[0])
+            chooseFormat(buffer.bytes)
             if case .preamble(let reader) = phase {
                 reader.append(buffer.bytes)
                 buffer.release()
@@ -89,10 +89,8 @@ public final class AOFReader {
         return written
     }
 
-    /// RDB files begin with "REDIS", "VALKEY" or, if compressed, "VCS". Any other first byte means commands.
-    private func chooseFormat(_ first: UInt8) {
-        let isRDB = first == UInt8(ascii: "R") || first == UInt8(ascii: "V")
-        phase = isRDB ? .preamble(RDBFileReader(rules)) : .commands
+    private func chooseFormat(_ start: Bytes) {
+        phase = RDBFileReader.recognizes(start) ? .preamble(RDBFileReader(rules)) : .commands
     }
 
     private func dropReadBytes() {

@@ -63,7 +63,7 @@ public struct AOFCheck {
     ///   - isLast: whether no other part follows. Only the last part may be truncated.
     /// - Returns: how to repair the file, if that is possible and was asked for.
     public mutating func check(_ file: Bytes, name: String, as part: Part, isLast: Bool) -> Cut? {
-        announce(part, isRDB: hasRDBPreamble(file))
+        announce(part, isRDB: RDBFileReader.recognizes(file))
         let title = "\(prefix(of: part))AOF \(name)"
         guard !file.isEmpty else {
             lines.append("\(title) is empty")
@@ -99,6 +99,10 @@ public struct AOFCheck {
             lines.append("\(title) is valid")
             return nil
         }
+        guard start > 0 || Self.beginsWithCommands(file) else {
+            fail("AOF \(name) begins neither with a command nor with an RDB file, so this tool cannot repair it.")
+            return nil
+        }
         return cut(file, to: intactByteCount, name: name, isLast: isLast)
     }
 
@@ -120,8 +124,15 @@ public struct AOFCheck {
         hasFailed = true
     }
 
-    private func hasRDBPreamble(_ file: Bytes) -> Bool {
-        file.hasPrefix(Array("REDIS".utf8)) || file.hasPrefix(Array("VALKEY".utf8))
+    /// Whether the file begins with a command or an annotation, or with the zeros that a power loss can leave.
+    private static func beginsWithCommands(_ file: Bytes) -> Bool {
+        let start = file[0..<min(file.count, 16)].array
+        let second = start.count > 1 ? start[1] : 0
+        return switch start[0] {
+        case UInt8(ascii: "*"): "\u{0}123456789".utf8.contains(second)
+        case UInt8(ascii: "#"): "\u{0}[AT".utf8.contains(second)
+        default: start.allSatisfy { $0 == 0 }
+        }
     }
 
     private mutating func announce(_ part: Part, isRDB: Bool) {
@@ -136,7 +147,7 @@ public struct AOFCheck {
 
     /// Returns where the commands begin; nil if the RDB file before them is damaged.
     private mutating func checkPreamble(_ file: Bytes, name: String) -> Int? {
-        guard hasRDBPreamble(file) else { return 0 }
+        guard RDBFileReader.recognizes(file) else { return 0 }
         let check = RDBCheck(file, name: name, now: now, valueTypes: valueTypes)
         lines += check.lines
         guard check.isIntact else {

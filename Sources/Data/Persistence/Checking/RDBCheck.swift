@@ -31,7 +31,7 @@ public struct RDBCheck {
         let reader = RDBFileReader(rules)
         do {
             try check(file, with: reader, now: now)
-            end = reader.position
+            end = reader.positionInFile
             isIntact = true
             lines.append("[offset \(end)] \\o/ RDB looks OK! \\o/")
         } catch {

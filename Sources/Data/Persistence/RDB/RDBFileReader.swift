@@ -59,6 +59,10 @@ public final class RDBFileReader {
 
     public init(_ rules: RDBReadingRules = RDBReadingRules()) { self.rules = rules }
 
+    /// Whether a file is for this reader, and does not begin with commands. RDB files begin with "REDIS", "VALKEY" or, if
+    /// they are compressed, "VCS". One byte decides, because a file may arrive in pieces.
+    public static func recognizes(_ start: Bytes) -> Bool { !start.isEmpty && "RV".utf8.contains(start[0]) }
+
     /// The number of bytes that were read, after their decompression.
     public var position: Int { blockPosition + offset }
     /// The number of bytes that were read, before their decompression.

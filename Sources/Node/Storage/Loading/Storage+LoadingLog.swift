@@ -298,6 +298,8 @@ extension Storage {
         guard isLast else { throw .text("The truncated file is not the last file: \(path)") }
         log.warning("AOF \(path) loaded anyway because aof-load-truncated is enabled")
         log.warning("Truncating the AOF \(path) at offset \(size)")
+        if let copy = try? Files.cut(path, to: size) { return log.warning("The incomplete end is kept in \(copy)") }
+        // A full disk is a common cause of an incomplete end, and must not prevent the start.
         guard unsafe truncate(path, size) == 0 else { throw .system(SystemError("truncate \(path)")) }
     }
 }
