@@ -8,7 +8,7 @@ public typealias SharedDefinitions = [[UInt8]: [UInt8]?]
 /// A node has one instance. Thread: any. A `call` has locked all partitions, except in `tick`.
 public protocol FeatureState: AnyObject, Sendable {
     /// The modules of Redis whose data outside of keys it reads.
-    static var moduleNames: [String] { get }
+    static var modules: [ModuleFormat] { get }
     /// Whether each shard has a copy of the data, which a new shard must get with its first slots.
     static var movesWithSlots: Bool { get }
     /// Returns commands that create the data, and do no harm if these exist already.
@@ -38,6 +38,7 @@ public protocol FeatureState: AnyObject, Sendable {
 }
 
 extension FeatureState {
+    public static var moduleNames: [String] { modules.map(\.name) }
     public static var movesWithSlots: Bool { false }
 
     public func commands(adopting shared: SharedDefinitions) throws -> [[[UInt8]]] { [] }

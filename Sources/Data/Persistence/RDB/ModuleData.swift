@@ -4,6 +4,16 @@
 
 internal import ApusProtocol
 
+/// A type of a module, with the versions of its fields that Apus reads.
+public struct ModuleFormat: Sendable {
+    public let name: String
+    public let encodings: ClosedRange<Int>
+
+    public init(name: String, encodings: ClosedRange<Int>) { (self.name, self.encodings) = (name, encodings) }
+
+    public var encodingsText: String { "\(encodings.lowerBound)" + (encodings.count > 1 ? " to \(encodings.upperBound)" : "") }
+}
+
 public struct ModuleData: Sendable {
     /// Nine characters.
     public let name: String

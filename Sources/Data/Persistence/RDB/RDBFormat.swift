@@ -25,7 +25,7 @@ public struct RDBVersion: Equatable, Sendable {
     public static let valkey9 = RDBVersion(80)
 
     /// The newest versions that can be read: those of Redis 8.12 and Valkey 9.2.
-    static let newest = (redis: 17, valkey: 81)
+    package static let newest = (redis: 17, valkey: 81)
 
     var isValkey: Bool { number >= RDBVersion.valkey9.number }
 

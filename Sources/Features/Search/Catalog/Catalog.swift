@@ -120,7 +120,7 @@ final class Catalog: Sendable {
 
 extension Catalog: FeatureState {
 
-    static let moduleNames = [Definition.moduleName]
+    static let modules = [Definition.module]
 
     static func commands(creating data: ModuleData) throws -> [[[UInt8]]] {
         let (definitions, problems) = read(data)

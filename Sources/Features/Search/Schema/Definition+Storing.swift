@@ -1,6 +1,7 @@
 // The form of definitions in RDB files, which is that of Redis's module type `ft_index0`, and in the shared state.
 //
-// Apus writes version 23 (Redis Stack 7.4), or 25 (Redis 8.2) if an index has SVS-VAMANA. It reads 23 to 27 (Redis 8.10).
+// Apus writes version 23 (Redis Stack 7.4), or 25 (Redis 8.2) if an index has SVS-VAMANA.
+// Version 28 (Redis 8.12) adds the compression of HNSW, which is left out: the index is built from the full vectors.
 // "Text" is a string that ends with a zero.
 //
 //     name, flags, fields, HASH or JSON, prefixes, filter?, language field?, score field?, payload field?, score,
@@ -16,7 +17,7 @@ internal import ApusScatterGather
 internal import ApusVectorSets
 
 extension Definition {
-    static let moduleName = "ft_index0"
+    static let module = ModuleFormat(name: "ft_index0", encodings: 23...28)
     private static let markOfNewerOptions: UInt8 = 128
 
     private var leastVersion: Int { fields.contains { $0.vector?.vamana != nil } ? 25 : 23 }
@@ -40,7 +41,7 @@ extension Definition {
         var writer = Writer(version: definitions.map(\.leastVersion).max() ?? 23)
         writer.write(definitions.count)
         for definition in definitions { definition.write(to: &writer) }
-        return ModuleData(name: moduleName, encoding: writer.version, fields: writer.encoder.bytes)
+        return ModuleData(name: module.name, encoding: writer.version, fields: writer.encoder.bytes)
     }
 
     /// Returns the definitions, and for each one that needs what Apus lacks, the reason.
@@ -204,8 +205,10 @@ extension Definition {
         var lacking: String?
 
         init(_ fields: Bytes, version: Int) throws {
-            guard (23...27).contains(version) else {
-                throw SearchError("the indexes have version \(version), and this server reads 23 to 27")
+            guard Definition.module.encodings.contains(version) else {
+                throw SearchError(
+                    "the indexes have version \(version), and this server reads \(Definition.module.encodingsText)"
+                )
             }
             decoder = RDBDecoder(fields, version: .redis7)
             self.version = version
@@ -291,7 +294,7 @@ extension Definition {
                 }
                 graph = .init(linkCount: numbers[0], efConstruction: numbers[1], efRuntime: numbers[2])
                 if version >= 25 { _ = try double() }
-                try skip(version >= 27 ? 1 : 0)
+                try skip((version >= 27 ? 1 : 0) + (version >= 28 ? 2 : 0))
             case 3:
                 vamana = try vamanaSettings(threshold: threshold).completed(dimension: dimension)
                 graph = vamana?.graph

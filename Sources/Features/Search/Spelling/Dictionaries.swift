@@ -11,7 +11,7 @@ final class Dictionaries: FeatureState {
     /// No set is empty.
     typealias Contents = [[UInt8]: Set<[UInt8]>]
 
-    static let moduleNames = ["scdtype00"]
+    static let modules = [ModuleFormat(name: "scdtype00", encodings: 0...1)]
     static let movesWithSlots = true
 
     private let state = Mutex((present: Contents(), staged: Contents()))
@@ -65,7 +65,7 @@ final class Dictionaries: FeatureState {
                 encoder.write(moduleDouble: 1)
             }
         }
-        var data = ModuleData(name: Self.moduleNames[0], encoding: 1, fields: encoder.bytes)
+        var data = ModuleData(name: Self.modules[0].name, encoding: 1, fields: encoder.bytes)
         data.followsKeys = true
         return SavedState(data, caches: [])
     }
@@ -83,7 +83,10 @@ final class Dictionaries: FeatureState {
     }
 
     private static func read(_ data: ModuleData) throws -> Contents {
-        try data.fields.withBytes { fields in
+        guard modules[0].encodings.contains(data.encoding) else {
+            throw SearchError("the dictionaries have the unknown version \(data.encoding)")
+        }
+        return try data.fields.withBytes { fields in
             var (decoder, contents) = (RDBDecoder(fields, version: .redis7), Contents())
             // Redis writes an empty record before the keys.
             guard !decoder.isAtEnd else { return contents }

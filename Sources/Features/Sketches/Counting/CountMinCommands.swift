@@ -12,11 +12,12 @@ enum CountMinCommands {
         .writing(
             "cms.initbydim",
             "Creates a count-min sketch of a size.",
-            arity: .exactly(4),
+            arity: .atLeast(4),
             "<width:integer> <depth:integer>",
             in: group,
             traits: .takesSize
         ) { call throws(CommandError) in
+            let cellSize = try cellSize(call)
             var options = OptionReader(call, from: 2)
             let width = try options.integer(in: 1...Int64.max, orThrow: .text("CMS: invalid width"))
             let depth = try options.integer(
@@ -24,23 +25,25 @@ enum CountMinCommands {
                 orThrow: .text("CMS: invalid depth")
             )
             try call.require(depth, atMost: CountMin.greatestDepth, "CMS: invalid depth, the limit is 2,048")
-            try create(width: Double(width), depth: depth, call)
+            try create(width: Double(width), depth: depth, cellSize, call)
         },
         .writing(
             "cms.initbyprob",
             "Creates a count-min sketch whose error exceeds a share of the total only with a given probability.",
-            arity: .exactly(4),
+            arity: .atLeast(4),
             "<error:double> <probability:double>",
             in: group,
             traits: .takesSize
         ) { call throws(CommandError) in
+            let cellSize = try cellSize(call)
             guard let error = call.number(call.arguments[2]), error > 0, error < 1 else {
                 throw .text("CMS: invalid overestimation value")
             }
             guard let probability = call.number(call.arguments[3]), probability > 0, probability < 1 else {
                 throw .text("CMS: invalid prob value")
             }
-            try create(width: (2 / error).rounded(.up), depth: max(1, Int((-log2(probability)).rounded(.up))), call)
+            let depth = max(1, Int((-log2(probability)).rounded(.up)))
+            try create(width: (2 / error).rounded(.up), depth: depth, cellSize, call)
         },
         .writing(
             "cms.incrby",
@@ -84,9 +87,19 @@ enum CountMinCommands {
         },
     ]
 
-    private static func create(width: Double, depth: Int, _ call: Call) throws(CommandError) {
+    /// Reads the option CELL_SIZE, which Redis 8.12 passes on to its replicas and files.
+    private static func cellSize(_ call: Call) throws(CommandError) -> Int {
+        guard call.arguments.count > 4 else { return CountMin.usualCellSize }
+        guard call.host.isReplaying, call.arguments.count == 6 else { throw .wrongArity }
+        guard call.arguments[4].isWord("CELL_SIZE"), let size = Int(call.arguments[5].text),
+            CountMin.cellSizes.contains(size)
+        else { throw .syntax }
+        return size
+    }
+
+    private static func create(width: Double, depth: Int, _ cellSize: Int, _ call: Call) throws(CommandError) {
         try call.create("cms.init") { () throws(CommandError) in
-            try CountMin(width: width, depth: depth, call.checkedSize)
+            try CountMin(width: width, depth: depth, cellSize: cellSize, call.checkedSize)
         }
     }
 
@@ -97,16 +110,19 @@ enum CountMinCommands {
         for index in stride(from: 3, to: call.arguments.count, by: 2) {
             amounts.append(try call.integer(index, orThrow: .text("CMS: Cannot parse number")))
         }
-        guard amounts.allSatisfy({ $0 >= 0 }) else { throw .text("CMS: Number cannot be negative") }
+        guard amounts.allSatisfy({ $0 >= 0 }) || call.host.isReplaying else {
+            throw .text("CMS: Number cannot be negative")
+        }
         try call.prepareToVisit(amounts.count * box.value.depth / 4)
         call.reply.array(amounts.count)
         call.change(box, of: call.key(1), .module("cms.incrby")) { sketch in
             for (place, amount) in amounts.enumerated() {
-                let estimate = sketch.add(amount, to: call.arguments[2 + 2 * place])
-                if estimate == .max {
-                    call.reply.error("CMS: INCRBY overflow")
-                } else {
+                if let estimate = sketch.add(amount, to: call.arguments[2 + 2 * place]) {
                     call.reply.integer(Int(estimate))
+                } else if call.host.isReplaying {
+                    call.reply.null()  // The primary has refused this item, too, and has passed on the whole command.
+                } else {
+                    call.reply.error("CMS: INCRBY overflow")
                 }
             }
         }
@@ -131,6 +147,9 @@ enum CountMinCommands {
         let (width, depth) = (box.value.width, box.value.depth)
         guard terms.allSatisfy({ $0.sketch.width == width && $0.sketch.depth == depth }) else {
             throw .text("CMS: width/depth is not equal")
+        }
+        guard terms.allSatisfy({ $0.sketch.cellSize == box.value.cellSize }) else {
+            throw .text("CMS: cell size is not equal")
         }
         try call.prepareToVisit(width * depth / 4 * min(count, 1024))
         guard let sum = box.value.sum(of: terms) else { throw .text("CMS: MERGE overflow") }

@@ -6,11 +6,17 @@ public import ApusProtocol
 /// A boxed value with an RDB format. An append-only file and a slot migration carry it in a RESTORE command.
 public protocol StoredValue: BoxedValue {
     static var format: ValueFormat { get }
+    /// The version of a module's fields that `write` writes for this value.
+    var encoding: UInt64 { get }
 
     /// Reads what `write` has written. The bytes cannot be trusted, and a count in them must not decide an allocation.
     init(from decoder: inout RDBDecoder) throws(RDBError)
     /// Writes the value without its type, and without the id and the end mark of a module.
     func write(to encoder: inout RDBEncoder)
+}
+
+extension StoredValue {
+    public var encoding: UInt64 { Self.format.encoding }
 }
 
 /// A value whose RDB form keeps all that commands can see, so that it serves as the plain form of a cold value.
@@ -21,13 +27,14 @@ extension ExactlyStoredValue {
 
     public var plainForm: [UInt8] {
         var encoder = RDBEncoder(version: Self.format.leastVersion, compresses: false)
+        encoder.write(byte: UInt8(encoding))
         write(to: &encoder)
         return encoder.bytes
     }
 
     public static func make(fromPlainForm bytes: Bytes) -> Self {
-        var decoder = RDBDecoder(bytes, version: format.leastVersion)
-        decoder.moduleEncoding = Int((format.moduleID ?? 0) & 1023)
+        var decoder = RDBDecoder(bytes[1..<bytes.count], version: format.leastVersion)
+        decoder.moduleEncoding = Int(bytes[0])
         do { return try Self(from: &decoder) } catch { preconditionFailure("a plain form is invalid: \(error)") }
     }
 }
@@ -43,9 +50,10 @@ public protocol PiecewiseValue: StoredValue {
 /// How a type is marked in a file, and how a reader finds the end of a value without decoding it.
 public struct ValueFormat: Sendable {
     let number: UInt8
-    /// With the encoding that is written in its lowest bits.
+    /// With the encoding that is usually written in its lowest bits.
     let moduleID: UInt64?
-    private var readableEncodings: ClosedRange<UInt64> = 0...0
+    /// Nil for a type that is no module.
+    public private(set) var module: ModuleFormat?
     /// Whether COPY works. A module of Redis may refuse it, and a replica of Redis could then not follow.
     public private(set) var allowsCopy = true
     /// The oldest version of the format that has the type.
@@ -67,19 +75,20 @@ public struct ValueFormat: Sendable {
     public init(
         module name: String,
         encoding: UInt64 = 0,
-        reading encodings: ClosedRange<UInt64> = 0...0,
+        reading encodings: ClosedRange<Int> = 0...0,
         allowsCopy: Bool = false
     ) {
         moduleID = idOfModule(named: name, encoding: encoding)
-        readableEncodings = encodings
+        module = ModuleFormat(name: name, encodings: encodings)
         self.allowsCopy = allowsCopy
         (number, leastVersion, layout) = (RDBOpcode.moduleValue, RDBVersion(9), .keyAndModule)
     }
 
     public var isModule: Bool { moduleID != nil }
+    public var encoding: UInt64 { (moduleID ?? 0) & 1023 }
 
     fileprivate func reads(module id: UInt64) -> Bool {
-        moduleID.map { $0 >> 10 } == id >> 10 && readableEncodings.contains(id & 1023)
+        moduleID.map { $0 >> 10 } == id >> 10 && module?.encodings.contains(Int(id & 1023)) == true
     }
 }
 
@@ -115,7 +124,7 @@ extension RDBEncoder {
     mutating func write(boxed value: any StoredValue) {
         let format = Swift.type(of: value).format
         write(typeNumber: format.number, since: format.leastVersion)
-        if let id = format.moduleID { write(length: id) }
+        if let id = format.moduleID { write(length: id & ~1023 | value.encoding) }
         value.write(to: &self)
         if format.isModule { write(length: ModuleField.end.rawValue) }
     }
