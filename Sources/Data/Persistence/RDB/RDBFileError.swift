@@ -17,6 +17,8 @@ public struct RDBFileError: Error, Equatable {
         case missingDatabase(Int, count: Int)
         case wrongChecksum(expected: UInt64, actual: UInt64)
         case endsTooEarly
+        /// See `RDBReadingRules.greatestGrowth`.
+        case growsTooMuch(limit: Int)
         /// The server refuses the Lua source of a library, with this error. The position is unknown.
         case invalidLibrary(String)
         case invalidTransaction
@@ -78,6 +80,8 @@ extension RDBFileError.Reason {
             "RDB CRC error: the checksum in the file is \(String(expected, radix: 16)), but that of its bytes is "
                 + "\(String(actual, radix: 16)),"
         case .endsTooEarly: "the file ends too early"
+        case .growsTooMuch(let limit):
+            "the values need over \(limit) bytes, far more than the file has (a higher maxmemory allows that),"
         }
     }
 }

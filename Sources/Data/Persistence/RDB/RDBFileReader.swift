@@ -22,7 +22,11 @@ public struct RDBReadingRules: Sendable {
     public var moduleNames: [String]
     /// The limit for a bitmap that becomes a string, in bytes.
     public var longestString = usualLongestString
+    /// The bytes that the values of a file may need beyond `greatestExpansion` times the bytes that were read of it.
+    /// Sparse bitmaps, shared field names and Zstandard have no such bound of their own.
+    public var greatestGrowth = Int.max
 
+    static let greatestExpansion = 256
     public static let usualLongestString = 512 << 20
 
     public init(valueTypes: [any StoredValue.Type] = [], moduleNames: [String] = []) {
@@ -56,6 +60,8 @@ public final class RDBFileReader {
     private var checksum = CRC64()
     /// The offset in the block up to which `checksum` includes the bytes.
     private var summedEnd = 0
+    /// The sum of the sizes of bitmaps and compact hashes in their plain forms.
+    private var expandedByteCount = 0
 
     public init(_ rules: RDBReadingRules = RDBReadingRules()) { self.rules = rules }
 
@@ -133,7 +139,14 @@ public final class RDBFileReader {
             } catch {
                 throw RDBFileError(.brokenFrame("\(error)"), at: positionInFile)
             }
+            try checkGrowth()
         }
+    }
+
+    private func checkGrowth() throws(RDBFileError) {
+        let needed = (frame == nil ? 0 : blockPosition + block.count) + expandedByteCount
+        guard needed - RDBReadingRules.greatestExpansion * positionInFile > rules.greatestGrowth else { return }
+        throw failure(.growsTooMuch(limit: rules.greatestGrowth), at: itemStart)
     }
 
     private func nextDecompressed() throws(RDBFileError) -> RDBItem? {
@@ -219,6 +232,10 @@ public final class RDBFileReader {
             item = try items.decode(block, itemStart..<offset, at: blockPosition)
         } catch {
             throw failure(.data(error), at: error.offset)
+        }
+        if let byteCount = items.expandedByteCount.take() {
+            expandedByteCount += byteCount
+            try checkGrowth()
         }
         if case .moduleData(let data) = item, !rules.moduleNames.contains(data.name) {
             guard !data.isPlaceholder else { return nil }

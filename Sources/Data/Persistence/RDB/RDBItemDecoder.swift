@@ -13,6 +13,8 @@ struct RDBItemDecoder {
     private var isBlessed = false
     private(set) var templates = HashTemplates()
     var longestString = RDBReadingRules.usualLongestString
+    /// The size in its plain form, if the last key is a bitmap or a compact hash.
+    var expandedByteCount: Int?
 
     init(version: RDBVersion, valueTypes: [any StoredValue.Type] = []) {
         (self.version, self.valueTypes) = (version, valueTypes)
@@ -116,6 +118,9 @@ struct RDBItemDecoder {
         )
         if let compact = key.type, compact == .hashWithTemplate || compact == .hashWithTemplateAsListpack {
             key.replaceValue(by: try templates.expand(compact, from: &decoder), of: .hash)
+            expandedByteCount = key.byteCount
+        } else if key.type == .roaringBitmap, case let byteCount = try decoder.readLength(), byteCount <= longestString {
+            expandedByteCount = Int(byteCount)
         }
         return .key(key)
     }

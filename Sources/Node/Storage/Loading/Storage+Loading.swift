@@ -99,6 +99,7 @@ extension Storage {
         rules.acceptsNewerVersions = configuration.dumpVersionCheck == .relaxed
         rules.moduleNames = core.table.stateTypes.flatMap { $0.moduleNames }
         rules.longestString = max(rules.longestString, min(configuration.protoMaxBulkLength, 4 << 30))
+        rules.greatestGrowth = configuration.maxMemory > 0 ? configuration.maxMemory : 1 << 30
         rules.skipsModuleData = configuration.skipsModuleData
         return rules
     }
