@@ -41,7 +41,7 @@ public enum GeoCommands {
 
         let key = call.key(1)
         let present = try call.find(key, as: SortedSetValue.self)
-        guard present != nil || !update.contains(.onlyPresent) else { return call.reply.integer(0) }
+        guard present != nil || !update.contains(.onlyPresent) else { return call.storeNothing(0) }
         let value: SortedSetValue
         if let present { value = present } else { value = try call.findOrMake(key, as: SortedSetValue.self) }
         value.prepare(for: count / 3, ofBytes: longestMember)

@@ -24,11 +24,11 @@ extension HashCommands {
         let (options, fields) = try FieldOptions.parse(call, of: .writing)
         let key = call.key(1)
         let present = try call.find(key, as: HashValue.self)
-        guard options.keyCondition.isMet(present != nil) else { return call.reply.integer(0) }
+        guard options.keyCondition.isMet(present != nil) else { return call.storeNothing(0) }
         let rule = try options.lifetime.expiryRule(call, least: 0)
         for index in fields.positions {
             let isPresent = present?.find(call.arguments[index]) != nil
-            guard options.fieldCondition.isMet(isPresent) else { return call.reply.integer(0) }
+            guard options.fieldCondition.isMet(isPresent) else { return call.storeNothing(0) }
         }
 
         if case .at(let time) = rule, call.isPast(time) {

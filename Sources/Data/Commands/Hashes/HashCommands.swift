@@ -73,7 +73,7 @@ public enum HashCommands {
     ) { call throws(CommandError) in
         let key = call.key(1)
         let hash = try call.findOrMake(key, as: HashValue.self)
-        guard hash.find(call.arguments[2]) == nil else { return call.reply.integer(0) }
+        guard hash.find(call.arguments[2]) == nil else { return call.storeNothing(0) }
         hash.set(call.arguments[2], to: call.arguments[3])
         call.didChange(hash, key, "hset", fields: [2])
         call.propagateField(call.arguments[2], of: hash, key)

@@ -70,7 +70,7 @@ extension KeyCommands {
 
         let key = call.key(1)
         guard let entry = call.lookUpKey(key), condition.isMet(by: time, instead: entry.expiry) else {
-            return call.reply.integer(0)
+            return call.storeNothing(0)
         }
         call.expire(key, at: time)
         call.reply.integer(1)

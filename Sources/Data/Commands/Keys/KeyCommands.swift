@@ -150,7 +150,7 @@ public enum KeyCommands {
         history: ["3.2.0": "The two names may be equal."],
         syntax: "<key:key> <newkey:key>"
     ) { call throws(CommandError) in
-        call.reply.integer(try rename(call, replacing: false) ? 1 : 0)
+        if try rename(call, replacing: false) { call.reply.integer(1) } else { call.storeNothing(0) }
     }
 
     /// - Returns: whether the key was renamed.
@@ -206,7 +206,7 @@ public enum KeyCommands {
         let (source, target) = (call.key(1), call.key(of: call.arguments[2], in: database))
         guard database != call.database || !source.bytes.isEqual(to: target.bytes) else { throw .sameObject }
 
-        guard let original = call.read(source) else { return call.reply.integer(0) }
+        guard let original = call.read(source) else { return call.storeNothing(0) }
         let allowsCopy = original.box?.format?.allowsCopy != false
         // A large copy moves to a thread of its own, but that is only possible for keys of a single database.
         if database == call.database, !call.keyspace(of: source).isQuickToClone(original) {
@@ -215,7 +215,7 @@ public enum KeyCommands {
         let keyspace = call.keyspace(of: target)
         let type = original.type
         let former = call.type(of: target, database: database)
-        guard replaces || former == nil else { return call.reply.integer(0) }
+        guard replaces || former == nil else { return call.storeNothing(0) }
         keyspace.makeRoom(forCopyOf: original)
         guard allowsCopy else { throw .text("ERR not supported for this module key") }
         guard let entry = call.keyspace(of: source).duplicate(source, in: call.database) else {
@@ -249,11 +249,11 @@ public enum KeyCommands {
         guard database != call.database else { throw .sameObject }
         let (key, target) = (call.key(1), call.key(of: call.arguments[1], in: database))
         let keyspace = call.keyspace(of: target)
-        guard let type = call.lookUp(key)?.type else { return call.reply.integer(0) }
+        guard let type = call.lookUp(key)?.type else { return call.storeNothing(0) }
         let former = call.type(of: target, database: database)
         guard replaces || former == nil,
             let entry = call.keyspace(of: key).take(key, in: call.database)
-        else { return call.reply.integer(0) }
+        else { return call.storeNothing(0) }
         keyspace.attach(entry, as: target, in: database)
         call.notify(.new, target, database: database)
         call.didChange(key, .generic("move_from"))

@@ -115,7 +115,7 @@ extension ListCommands {
         let isAfter = call.arguments[2].isWord("AFTER")
         guard isAfter || call.arguments[2].isWord("BEFORE") else { throw .syntax }
         let key = call.key(1)
-        guard let list = try call.find(key, as: ListValue.self) else { return call.reply.integer(0) }
+        guard let list = try call.find(key, as: ListValue.self) else { return call.storeNothing(0) }
 
         let pivot = SearchText(call.arguments[3])
         try prepareToSearch(call, list, for: pivot, matchCount: 1)
@@ -125,7 +125,7 @@ extension ListCommands {
             if !isFound { index += 1 }
             return !isFound
         }
-        guard isFound else { return call.reply.integer(-1) }
+        guard isFound else { return call.storeNothing(-1) }
         list.insert(call.arguments[4], at: isAfter ? index + 1 : index)
         call.didChange(key, .list("linsert"))
         call.reply.integer(list.count)

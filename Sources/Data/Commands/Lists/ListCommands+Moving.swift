@@ -18,7 +18,7 @@ extension ListCommands {
         isQuick: true
     ) { call throws(CommandError) in
         let (source, target) = (try call.listEnd(3), try call.listEnd(4))
-        if try !move(call, from: source, to: target) { call.reply.null() }
+        if try !move(call, from: source, to: target) { call.storeNothing(nil) }
     }
 
     static let rpoplpush = Command(
@@ -34,7 +34,7 @@ extension ListCommands {
         syntax: "<source:key> <destination:key>",
         isQuick: true
     ) { call throws(CommandError) in
-        if try !move(call, from: .tail, to: .head) { call.reply.null() }
+        if try !move(call, from: .tail, to: .head) { call.storeNothing(nil) }
     }
 
     /// Moves an element from the list at the first key to the list at the second, and replies with it. Returns false if

@@ -86,7 +86,7 @@ public enum ListCommands {
 
     private static func pushToPresent(_ call: Call, at end: ListEnd) throws(CommandError) {
         let key = call.key(1)
-        guard let list = try call.find(key, as: ListValue.self) else { return call.reply.integer(0) }
+        guard let list = try call.find(key, as: ListValue.self) else { return call.storeNothing(0) }
         push(call, to: list, at: end, key)
     }
 

@@ -69,12 +69,12 @@ public enum SetCommands {
         syntax: "<source:key> <destination:key> <member>"
     ) { call throws(CommandError) in
         let (source, target, member) = (call.key(1), call.key(2), call.arguments[3])
-        guard let set = try call.find(source, as: SetValue.self) else { return call.reply.integer(0) }
+        guard let set = try call.find(source, as: SetValue.self) else { return call.storeNothing(0) }
         let hasExpiries = try call.find(target, as: SetValue.self)?.isVolatile == true || set.isVolatile
         if source.bytes.isEqual(to: target.bytes) { return call.reply.integer(set.contains(member) ? 1 : 0) }
         if hasExpiries { return try move(withExpiryFrom: set, call) }
 
-        guard set.remove(member) else { return call.reply.integer(0) }
+        guard set.remove(member) else { return call.storeNothing(0) }
         call.didChange(source, .set("srem"), isGone: call.removeIfEmpty(set, source))
         let other = try call.findOrMake(target, as: SetValue.self)
         other.prepare(for: 1, beginningWith: member)

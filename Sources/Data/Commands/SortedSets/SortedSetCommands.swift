@@ -72,7 +72,7 @@ public enum SortedSetCommands {
         if let present = try call.find(key, as: SortedSetValue.self) {
             value = present
         } else if update.contains(.onlyPresent) {
-            return update.contains(.increments) ? call.reply.null() : call.reply.integer(0)
+            return call.storeNothing(update.contains(.increments) ? nil : 0)
         } else {
             value = try call.findOrMake(key, as: SortedSetValue.self)
         }
@@ -91,7 +91,11 @@ public enum SortedSetCommands {
             case .notANumber: throw .text("ERR resulting score is not a number (NaN)")
             }
         }
-        if added + changed > 0 { call.didChange(key, event) }
+        if added + changed > 0 {
+            call.didChange(key, event)
+        } else if case .refused = outcome {
+            return call.storeNothing(update.contains(.increments) ? nil : 0)
+        }
         guard update.contains(.increments) else {
             return call.reply.integer(update.contains(.countsChanges) ? added + changed : added)
         }

@@ -37,7 +37,7 @@ public enum StreamCommands {
         let request = try AppendRequest(call)
         let key = call.key(1)
         let present = try call.find(key, as: StreamValue.self)
-        guard present != nil || request.makesStream else { return call.reply.null() }
+        guard present != nil || request.makesStream else { return call.storeNothing(nil) }
         let (fields, now) = (call.arguments.from(request.firstField), call.now)
         let message = request.producer.message(call, of: fields)
         let knownID = message.flatMap { present?.entryID(of: $0, now: now) }

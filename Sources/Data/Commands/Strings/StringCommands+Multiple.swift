@@ -61,7 +61,7 @@ extension StringCommands {
     ) { call throws(CommandError) in
         guard call.arguments.count % 2 == 1 else { throw .wrongArity }
         for index in stride(from: 1, to: call.arguments.count, by: 2) {
-            guard call.lookUpKey(call.key(index)) == nil else { return call.reply.integer(0) }
+            guard call.lookUpKey(call.key(index)) == nil else { return call.storeNothing(0) }
         }
         setPairs(call, 1..<call.arguments.count, expiry: .discard)
         call.reply.integer(1)
@@ -96,7 +96,7 @@ extension StringCommands {
         let expiry = try options.lifetime.expiryRule(call)
         for index in stride(from: 2, to: end, by: 2) where options.looksAtPrevious {
             guard try options.isMet(by: call.lookUpKey(call.key(index)), call.arguments) else {
-                return call.reply.integer(0)
+                return call.storeNothing(0)
             }
         }
         setPairs(call, 2..<end, expiry: expiry)

@@ -86,7 +86,7 @@ public enum StringCommands {
                 if let entry { call.reply.bulk(entry.string) } else { call.reply.null() }
             }
             guard isMet else {
-                if !options.returnsPrevious { call.reply.null() }
+                if !options.returnsPrevious { call.storeNothing(nil) }
                 return
             }
         }
@@ -111,7 +111,7 @@ public enum StringCommands {
         syntax: "<key:key> <value>"
     ) { call throws(CommandError) in
         let key = call.key(1)
-        guard call.lookUpKey(key) == nil else { return call.reply.integer(0) }
+        guard call.lookUpKey(key) == nil else { return call.storeNothing(0) }
         call.set(key, to: call.arguments[2])
         call.reply.integer(1)
     }

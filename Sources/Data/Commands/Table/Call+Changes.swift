@@ -26,6 +26,14 @@ extension Call {
         didChange(target, .generic("rename_to"))
     }
 
+    /// Replies with `answer`, or with null, for a command that has found no place to store its value. If the primary has
+    /// stored the value, the reply is an error, so that the replica knows that its data differ.
+    @inline(never)
+    public func storeNothing(_ answer: Int?) {
+        guard !host.hasChangedPrimary else { return refuse(.notStored) }
+        if let answer { reply.integer(answer) } else { reply.null() }
+    }
+
     /// Reports a change of the data that does not concern a single key.
     public func noteChange() {
         changeCount &+= 1
@@ -111,4 +119,8 @@ extension Call {
         effects.isChanged = true
         mustHandleWaits = true
     }
+}
+
+extension CommandError {
+    public static let notStored = text("ERR The command has stored nothing, unlike on the primary")
 }

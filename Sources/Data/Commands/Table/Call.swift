@@ -51,6 +51,8 @@ public protocol CallHost: AnyObject {
     var isArchived: Bool { get }
     /// Whether the commands of the primary are running.
     var isFollowing: Bool { get }
+    /// Whether the primary has sent the command because it has changed data there.
+    var hasChangedPrimary: Bool { get }
     /// Whether a member of the cluster runs Apus 1.1 or 1.2.
     var hasOlderMember: Bool { get }
     /// The rules by which RESTORE accepts payloads.
@@ -81,6 +83,7 @@ extension CallHost {
     public var isReplayingRedis: Bool { false }
     public var isArchived: Bool { false }
     public var isFollowing: Bool { false }
+    public var hasChangedPrimary: Bool { false }
     public var hasOlderMember: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public var payloadVersion: RDBVersion { .redis7 }

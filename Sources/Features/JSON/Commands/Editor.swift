@@ -138,14 +138,17 @@ extension Call {
         _ path: Path,
         _ event: KeyEvent,
         adding growth: Editor.Growth = Editor.Growth(),
+        onlyRemoves: Bool = false,
         _ body: Editor.Change<Result>
     ) throws(JSONError) -> [Result?] {
         let key = key(1)
         guard let box = try findDocument(key) else { throw .noKey }
-        return try edit(box, of: key, within: [path.query.member], event) {
+        let results = try edit(box, of: key, within: [path.query.member], event) {
             (editor, document) throws(JSONError) in
             try editor.change(try editor.locations(of: path.query, in: document), in: &document, adding: growth, body)
         }
+        if !onlyRemoves, results.allSatisfy({ $0 == nil }), host.hasChangedPrimary { throw .command(.notStored) }
+        return results
     }
 
     /// Replies with all results, or for a legacy path with the last one.

@@ -19,14 +19,14 @@ extension JSONCommands {
             let condition = try setCondition(call)
             let (key, path, new) = (call.key(1), try call.path(2), try call.value(3))
             guard let box = try call.findDocument(key) else {
-                guard condition != .ifPresent else { return call.reply.null() }
+                guard condition != .ifPresent else { return call.storeNothing(nil) }
                 return try create(key, at: path, new.value, call, .json("json.set"))
             }
             let isStored = try call.edit(box, of: key, within: [path.query.member], .json("json.set")) {
                 (editor, document) throws(JSONError) in
                 try editor.set(path.query, to: new, condition, in: &document)
             }
-            if isStored { call.reply.ok() } else { call.reply.null() }
+            if isStored { call.reply.ok() } else { call.storeNothing(nil) }
         }
     )
 
@@ -81,8 +81,11 @@ extension JSONCommands {
                 let original = copies[name] == nil || path.isRoot ? nil : stored
                 var document = copies.removeValue(forKey: name) ?? stored ?? Document(Piece(canonical: "null"))
                 var editor = Editor(for: call, document)
-                if try editor.set(path.query, to: new, in: &document, changedFrom: original) { changed.append(index) }
-                dependsOnDialect = dependsOnDialect || editor.work.dependsOnDialect
+                let isStored = try editor.set(path.query, to: new, in: &document, changedFrom: original)
+                if isStored { changed.append(index) }
+                // Redis 8.12 can create the missing parents of a path, and does not tell whether it has.
+                if !isStored, call.host.hasChangedPrimary, call.host.isReplayingRedis { throw .command(.notStored) }
+                dependsOnDialect = dependsOnDialect || editor.work.dependsOnDialect || !isStored
                 copies[name] = document
                 members[name, default: []].insert(path.query.member)
                 stepCount += editor.work.stepCount + path.text.count
@@ -129,7 +132,7 @@ extension JSONCommands {
                 (editor, document) throws(JSONError) in
                 try editor.merge(patch, at: path.query, in: &document)
             }
-            if isStored { call.reply.ok() } else { call.reply.null() }
+            if isStored { call.reply.ok() } else { call.storeNothing(nil) }
         }
     )
 

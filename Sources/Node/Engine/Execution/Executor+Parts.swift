@@ -52,6 +52,7 @@ extension Executor {
     public var isReplaying: Bool { !origin.isClient || frame.isInBatch }
     /// Whether the commands of the primary are running.
     public var isFollowing: Bool { origin.isPrimary }
+    public var hasChangedPrimary: Bool { isFollowing && !frame.isInScript && !frame.isInBatch }
 
     /// Whether commands may have posted invalidations or lines of MONITOR.
     package var hasListeners: Bool { obstacles.contains(.monitored) || tracker.hasSessions }
