@@ -188,7 +188,10 @@ private struct Loader {
     }
 
     private mutating func renameCommand(_ old: String, to new: String) throws(Refusal) {
-        guard hasCommand(old) else { throw Refusal("No such command in rename-command") }
+        guard hasCommand(old) else {
+            guard AbsentCommands.contains(old) else { throw Refusal("No such command in rename-command") }
+            return doubts.append("rename-command has no effect on '\(old)', which Apus does not have")
+        }
         guard new.isEmpty || new == old || !hasCommand(new) else {
             throw Refusal("Target command name already exists")
         }

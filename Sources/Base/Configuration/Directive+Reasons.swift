@@ -36,6 +36,8 @@ extension Directive {
             "hash-rdb-load-min-template-entries", "hash-rdb-load-template-disassembly-threshold":
             "each hash stores the names of its fields"
         case "ignore-warnings": "Apus does not fork, so no check of the kernel prevents its start"
+        case "json-auto-create-deep-paths": "JSON.SET never creates the missing parents of a path"
+        case "json-legacy-rdb-depth-limit": "all stored documents have the same limit of depth"
         case "key-memory-histograms": "INFO has no histograms of the memory of keys"
         case "lazyexpire-nested-arbitrary-keys":
             "SCAN and RANDOMKEY treat expired keys alike in and outside transactions"
@@ -55,6 +57,7 @@ extension Directive {
             "the replication stream is never compressed"
         case "repl-throttling-enabled": "only replica-write-quorum makes writers wait for replicas"
         case "sanitize-dump-payload": "each value is always checked completely"
+        case "stream-stats": "INFO has no histograms of streams"
         case "tls-expected-peer-name":
             "it must be empty. tls-cluster-names checks the certificates on the bus, but not those of replication and MIGRATE"
         case "vset-force-single-threaded-execution": "only long commands on vector sets get a thread of their own"

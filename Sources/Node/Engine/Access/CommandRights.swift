@@ -1,6 +1,7 @@
 // The commands that a selector allows. Rules are compiled to one flag for each command when they are added.
 
 internal import ApusCommands
+internal import ApusConfiguration
 internal import ApusProtocol
 
 struct CommandRights {
@@ -13,8 +14,6 @@ struct CommandRights {
     private(set) var rules: [Rule]
 
     private static let bar = UInt8(ascii: "|")
-    /// Commands of Redis that Apus does not have. Their rules have no effect, but existing ACL files contain them.
-    private static let absentCommands: Set<String> = ["module|load", "module|loadex", "module|unload"]
 
     init(allowingAll: Bool, _ table: CommandTable) {
         isAllowed = [Bool](repeating: allowingAll, count: table.indexCount)
@@ -37,14 +36,15 @@ struct CommandRights {
         if name.first == UInt8(ascii: "@") {
             let category = Rule(name.dropFirst()).shown
             let commands = context.table.all.filter { $0.categories.contains(category) }
-            guard !commands.isEmpty || context.table.categories.contains(category) else { throw .unknownName }
+            let isAbsent = AbsentCommands.categories.contains(category)
+            guard !commands.isEmpty || isAbsent || context.table.categories.contains(category) else { throw .unknownName }
             set(commands, allowed: allows)
         } else if let command = context.table.command(declaredAs: name.shown) {
             let former = self
             set([command] + command.subcommands, allowed: allows)
             // Redis 7.0 does not show a rule that changes nothing.
             if context.followsRedis70, isAllowed == former.isAllowed, firstArguments == former.firstArguments { return }
-        } else if !Self.absentCommands.contains(name.shown) {
+        } else if !AbsentCommands.contains(name.shown) {
             guard allows else { throw .unknownName }
             try allowFirstArgument(name, context.table)
         }
