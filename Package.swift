@@ -218,7 +218,9 @@ let package = Package(
         ),
         .executableTarget(
             name: "apus-reference",
-            dependencies: modules(["Configuration", "Commands", "Metrics", "NodeCommands", "ClusterTool"])
+            dependencies: modules([
+                "Configuration", "Commands", "Features", "Metrics", "NodeCommands", "Persistence", "ClusterTool",
+            ])
                 + [argumentParser],
             path: path(of: "apus-reference"),
             swiftSettings: rules

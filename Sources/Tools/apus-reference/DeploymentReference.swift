@@ -1,7 +1,6 @@
 // Generates the recommended settings of the Helm chart and of Compose.
 
 internal import ApusClusterTool
-internal import Foundation
 
 enum DeploymentReference {
     static let composePath = "deploy/compose.yaml"
@@ -17,11 +16,8 @@ enum DeploymentReference {
 
     /// Returns the file with new lines between its two marks. Its cluster has three shards, one replica each, and no TLS.
     static func compose() throws -> String {
-        let text = try String(contentsOfFile: composePath, encoding: .utf8)
-        guard let first = text.range(of: notice), let last = text.range(of: end), first.upperBound < last.lowerBound
-        else { throw Failure("\(composePath) lacks the comments around its generated settings") }
         let lines = RecommendedSetting.all.filter { [.always, .severalShards].contains($0.condition) }
             .map { "    - --\($0.name)\n    - \"\($0.value)\"\n" }
-        return "\(text[..<first.upperBound])\n\(lines.joined())\(text[last.lowerBound...])"
+        return try replacing(between: notice, and: end, in: composePath, with: "\n" + lines.joined())
     }
 }

@@ -20,6 +20,7 @@ struct Reference: ParsableCommand {
             "docs/configuration.md": try DirectiveReference().page,
             "docs/commands.md": CommandReference().page,
             "docs/metrics.md": MetricReference().page,
+            FormatReference.path: try FormatReference.page(),
             "deploy/helm/apus/recommended.yaml": DeploymentReference.chartSettings,
             DeploymentReference.composePath: try DeploymentReference.compose(),
         ]
@@ -30,6 +31,15 @@ struct Reference: ParsableCommand {
         }
         for (path, text) in outdated { try text.write(toFile: path, atomically: true, encoding: .utf8) }
     }
+}
+
+/// Returns the text of a file with a new part between two marks.
+func replacing(between start: String, and end: String, in path: String, with part: String) throws -> String {
+    let text = try String(contentsOfFile: path, encoding: .utf8)
+    guard let first = text.range(of: start), let last = text.range(of: end), first.upperBound <= last.lowerBound else {
+        throw Failure("\(path) lacks the comments around its generated part")
+    }
+    return "\(text[..<first.upperBound])\(part)\(text[last.lowerBound...])"
 }
 
 struct Failure: Error, CustomStringConvertible {

@@ -11,7 +11,9 @@ public struct ModuleFormat: Sendable {
 
     public init(name: String, encodings: ClosedRange<Int>) { (self.name, self.encodings) = (name, encodings) }
 
-    public var encodingsText: String { "\(encodings.lowerBound)" + (encodings.count > 1 ? " to \(encodings.upperBound)" : "") }
+    public var encodingsText: String {
+        "\(encodings.lowerBound)" + (encodings.count > 1 ? " to \(encodings.upperBound)" : "")
+    }
 }
 
 public struct ModuleData: Sendable {

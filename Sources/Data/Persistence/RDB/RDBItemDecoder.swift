@@ -119,7 +119,8 @@ struct RDBItemDecoder {
         if let compact = key.type, compact == .hashWithTemplate || compact == .hashWithTemplateAsListpack {
             key.replaceValue(by: try templates.expand(compact, from: &decoder), of: .hash)
             expandedByteCount = key.byteCount
-        } else if key.type == .roaringBitmap, case let byteCount = try decoder.readLength(), byteCount <= longestString {
+        } else if key.type == .roaringBitmap, case let byteCount = try decoder.readLength(), byteCount <= longestString
+        {
             expandedByteCount = Int(byteCount)
         }
         return .key(key)

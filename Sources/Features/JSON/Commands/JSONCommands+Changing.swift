@@ -163,7 +163,8 @@ extension JSONCommands {
         running { call throws(JSONError) in
             try call.requireArguments(atMost: 4)
             let (path, index) = (try call.path(2), try call.position(3) ?? -1)
-            let results = try call.editEach(path, .json("json.arrpop"), onlyRemoves: true) { (value, work) throws(JSONError) -> [UInt8]? in
+            let results = try call.editEach(path, .json("json.arrpop"), onlyRemoves: true) {
+                (value, work) throws(JSONError) -> [UInt8]? in
                 guard let count = value.elementCount else { return nil }
                 let step = PathStep.index(max(0, min(index < 0 ? index + count : index, count - 1)))
                 var text: [UInt8] = []
@@ -189,7 +190,8 @@ extension JSONCommands {
         syntax: "<key:key> <path> <start:integer> <stop:integer>",
         running { call throws(JSONError) in
             let (path, start, stop) = (try call.path(2), try call.position(3) ?? 0, try call.position(4) ?? 0)
-            let results = try call.editEach(path, .json("json.arrtrim"), onlyRemoves: true) { (value, work) throws(JSONError) -> Int? in
+            let results = try call.editEach(path, .json("json.arrtrim"), onlyRemoves: true) {
+                (value, work) throws(JSONError) -> Int? in
                 guard let count = value.elementCount else { return nil }
                 // As in Redis, a stop before the array counts as 0.
                 let end = min(count, max(0, stop < 0 ? stop + count : stop) + 1)

@@ -37,7 +37,9 @@ struct CommandRights {
             let category = Rule(name.dropFirst()).shown
             let commands = context.table.all.filter { $0.categories.contains(category) }
             let isAbsent = AbsentCommands.categories.contains(category)
-            guard !commands.isEmpty || isAbsent || context.table.categories.contains(category) else { throw .unknownName }
+            guard !commands.isEmpty || isAbsent || context.table.categories.contains(category) else {
+                throw .unknownName
+            }
             set(commands, allowed: allows)
         } else if let command = context.table.command(declaredAs: name.shown) {
             let former = self
