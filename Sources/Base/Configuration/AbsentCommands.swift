@@ -3,7 +3,7 @@
 /// A configuration may forbid or rename these commands, which has no effect. Any other unknown name stays an error,
 /// because it may be a misspelled command that would then be allowed.
 public enum AbsentCommands {
-    public static let categories: Set<String> = ["pathhash", "ratelimit"]
+    public static let categories: Set<String> = ["pathhash"]
 
     private static let names = Set(
         """
