@@ -17,7 +17,7 @@ import Testing
         queue.append(CommittedMessages(messages: [message(text, .keyEvent)], point: point))
     }
 
-    private mutating func admit(_ text: String, _ kind: HeldMessage.Kind) -> MessageQueue.Admission {
+    private mutating func admit(_ text: String, _ kind: HeldMessage.Kind) -> MessageQueue.Outcome {
         queue.admit(message(text, kind))
     }
 

@@ -281,8 +281,11 @@ package struct ArchiveState: Sendable {
         figures.noteFailedUpload()
     }
 
-    private mutating func didAdmit(_ result: Admission.Result, at now: ArchiveInstant, _ effects: inout [ArchiveEffect])
-    {
+    private mutating func didAdmit(
+        _ result: ArchiveAdmission.Result,
+        at now: ArchiveInstant,
+        _ effects: inout [ArchiveEffect]
+    ) {
         if result.lacksPast {
             effects.append(.notice("This node writes into the archive \(result.archive.id.hexText)"))
         }

@@ -85,7 +85,7 @@ extension Applier {
         let cursor = try reader.feed(after: reader.logicalTime(of: .latest)).cursor
         let note = terms.note(following: url, after: state.progress, isSuccessor: true)
         try data.commit(
-            Batch(after: state, data.target(forSourceCluster: true)),
+            StandbyBatch(after: state, data.target(forSourceCluster: true)),
             skipsAhead: true,
             patienceMilliseconds: 10_000
         ) { $0.yield(to: successor, note, cursor, identity: .random(in: 1 ... .max)) }

@@ -14,7 +14,7 @@ final class CopyLoader: @unchecked Sendable {
     private let inspector = PayloadInspector()
     private var begin: (() throws -> Void)?
     private var reader = CopyLoader.makeReader()
-    private var batch: Batch?
+    private var batch: StandbyBatch?
     private let target: BatchTarget
     /// That of a source in cluster mode, until the standby has it.
     private var placement: Placement?
@@ -63,7 +63,7 @@ final class CopyLoader: @unchecked Sendable {
         if target.spreadsKeys, key.isOfModule, let links = inspector.ruleLinks(of: payload) {
             try target.requireOneSlot([name] + links.destinations, in: key.database)
         }
-        if batch == nil { batch = Batch(after: try data.state(), target) }
+        if batch == nil { batch = StandbyBatch(after: try data.state(), target) }
         try batch?.add(
             ["RESTORE", name, key.expiry.map { max(1, $0) } ?? 0, payload, "REPLACE", "ABSTTL"],
             in: key.database

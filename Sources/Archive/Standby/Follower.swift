@@ -113,7 +113,7 @@ final class Follower {
         }
         sourceCopy = nil
         try data.commit(
-            Batch(after: data.state(), data.target(forSourceCluster: true)),
+            StandbyBatch(after: data.state(), data.target(forSourceCluster: true)),
             patienceMilliseconds: LocalData.patienceMilliseconds
         ) {
             ($0.progress.cursor, $0.progress.wallTime) = (feed.cursor, wallTime)
@@ -148,7 +148,7 @@ final class Follower {
 
     private func empty(for url: String, at time: Int64, _ note: Term?) throws {
         data.node.log.notice("The standby copies all data of \(url)")
-        var batch = Batch(after: try data.state(), data.target(forSourceCluster: true))
+        var batch = StandbyBatch(after: try data.state(), data.target(forSourceCluster: true))
         try batch.add(["FLUSHALL"], in: 0)
         try data.commit(batch, skipsAhead: true, patienceMilliseconds: LocalData.patienceMilliseconds) {
             $0.beginCopy(
@@ -161,7 +161,7 @@ final class Follower {
         }
         try data.patiently {
             try data.announce(source: url)
-            try [Batch.indexRemoval, ["FUNCTION".requestBytes, "FLUSH".requestBytes]].forEach(data.run)
+            try [StandbyBatch.indexRemoval, ["FUNCTION".requestBytes, "FLUSH".requestBytes]].forEach(data.run)
             try data.saveRoleSoon()
         }
     }
@@ -239,7 +239,7 @@ final class Follower {
 
     private func commitBatch(of feed: Feed, _ limit: ApplyLimit) throws -> Outcome {
         let state = intake.start(after: try data.state())
-        var batch = Batch(after: state, data.target(forSourceCluster: isOfCluster))
+        var batch = StandbyBatch(after: state, data.target(forSourceCluster: isOfCluster))
         var (outcome, due, shownTime, failure) = (Outcome.hasMore, definitions.due, Int64?.none, (any Error)?.none)
         filling: while !batch.isFull {
             do { held = try held ?? feed.next(through: limit.logicalTime) } catch {

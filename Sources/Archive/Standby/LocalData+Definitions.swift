@@ -28,7 +28,7 @@ extension LocalData {
     }
 
     func run(chore: [[UInt8]]) throws {
-        guard chore != Batch.indexRemoval else {
+        guard chore != StandbyBatch.indexRemoval else {
             for name in try call("FT._LIST").elements {
                 try run(chore: ["FT.DROPINDEX".requestBytes, name.bytes ?? []])
             }

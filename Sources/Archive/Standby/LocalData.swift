@@ -66,14 +66,14 @@ final class LocalData {
     ///
     /// - Parameter skipsAhead: see `StandbyRecord`.
     func commit(skipsAhead: Bool = false, _ change: (inout StandbyState) -> Void) throws {
-        try commit(Batch(after: state(), target(forSourceCluster: true)), skipsAhead: skipsAhead, change)
+        try commit(StandbyBatch(after: state(), target(forSourceCluster: true)), skipsAhead: skipsAhead, change)
     }
 
     /// Runs a batch on all shards, or on none.
     ///
     /// - Parameter patienceMilliseconds: so long it is sent again, if the records show that it has not run.
     func commit(
-        _ batch: Batch,
+        _ batch: StandbyBatch,
         skipsAhead: Bool = false,
         patienceMilliseconds: Int64 = 0,
         _ change: (inout StandbyState) -> Void = { _ in }
@@ -97,7 +97,7 @@ final class LocalData {
         known = next
     }
 
-    private func send(_ batch: Batch, _ record: StandbyRecord) throws {
+    private func send(_ batch: StandbyBatch, _ record: StandbyRecord) throws {
         let replies = try exchange(count: batch.commandCount + 4) { link in
             for request in [["MULTI"], ["CLUSTER", "STANDBY-BATCH", record.encoded]] as [Request] {
                 link.queue(request)

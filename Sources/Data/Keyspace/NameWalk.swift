@@ -8,7 +8,7 @@ public import ApusProtocol
 /// Thread: guarded by the partition's lock until `end`.
 public final class NameWalk: KeyChangeObserver {
     /// The names that one step has found, side by side. A single growing array would be copied while clients wait.
-    private struct Batch {
+    private struct NameBatch {
         var bytes: [UInt8] = []
         var names: [(end: Int, expiry: Int64)] = []
     }
@@ -18,7 +18,7 @@ public final class NameWalk: KeyChangeObserver {
     private let fits: (Bytes) -> Bool
     private var slot = 0
     private var cursor: UInt64 = 0
-    private var batches: [Batch] = []
+    private var batches: [NameBatch] = []
     /// The expiry of each passed key that has changed; `Int64.min` if it is gone. The many parts keep each rehashing short.
     private var changes = [[[UInt8]: Int64]](repeating: [:], count: 64)
     /// The slots whose keys were left out.
@@ -56,7 +56,7 @@ public final class NameWalk: KeyChangeObserver {
 
     /// Passes about `budget` keys and buckets. Returns whether the walk has reached its end.
     public func advance(in keyspace: Keyspace, budget: Int) -> Bool {
-        var (batch, left) = (Batch(), budget)
+        var (batch, left) = (NameBatch(), budget)
         defer { if !batch.names.isEmpty { batches.append(batch) } }
         while left > 0 {
             guard let next = keyspace[database].slotWithKeys(from: slot, includingHidden: true) else {
@@ -75,7 +75,7 @@ public final class NameWalk: KeyChangeObserver {
     }
 
     /// Returns the number of visited keys.
-    private func passBucket(of keyspace: Keyspace, into batch: inout Batch) -> Int {
+    private func passBucket(of keyspace: Keyspace, into batch: inout NameBatch) -> Int {
         let start = cursor
         var count = 0
         keyspace[database][slot].prefetch(after: start)

@@ -31,7 +31,7 @@ package enum StoreJob: Sendable {
 
     package enum Outcome: Sendable {
         /// Nil if there is no archive yet, and nothing to upload.
-        case admitted(Admission.Result?)
+        case admitted(ArchiveAdmission.Result?)
         case watched(RivalWatch)
         case tookOver(ObjectName)
         case rejoined
@@ -40,11 +40,11 @@ package enum StoreJob: Sendable {
         /// Its file is missing in the spool, or has another size.
         case lost(ObjectName)
         case audited(Audit.Result)
-        case surveyed(Survey.Result)
+        case surveyed(StoreSurvey.Result)
         case failed(String)
     }
 
-    case admit(Admission)
+    case admit(ArchiveAdmission)
     case watch(RivalWatch, waiting: [ObjectName], Archive)
     case takeOver(ObjectName, owner: String, Archive)
     /// The node follows the rightful writer, so it is no copy of it.
@@ -52,7 +52,7 @@ package enum StoreJob: Sendable {
     case upload(ObjectName, Archive)
     case discard(ObjectName)
     case audit(Audit)
-    case survey(Survey)
+    case survey(StoreSurvey)
 
     package var lane: Lane {
         switch self {

@@ -18,7 +18,7 @@ struct Auditor {
     private var auditFailure: String?
     private var surveyFailure: String?
     private var cache: Audit.Cache?
-    private var surveyed: Survey.Result?
+    private var surveyed: StoreSurvey.Result?
     /// When the next audit is due.
     private var auditTime: Int64
     /// When the last survey has ended.
@@ -92,7 +92,7 @@ struct Auditor {
         }
         running.insert(.survey)
         return .survey(
-            Survey(
+            StoreSurvey(
                 archive: archive,
                 retentionMilliseconds: settings.retentionMilliseconds,
                 heldMilliseconds: retention(under: settings),

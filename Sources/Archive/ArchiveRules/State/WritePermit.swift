@@ -13,7 +13,7 @@ struct WritePermit {
 
     private static let renewalMilliseconds: Int64 = 60_000
 
-    private(set) var admission: Admission.Result?
+    private(set) var admission: ArchiveAdmission.Result?
     /// Those of the last admission; nil if the next job must be another admission.
     private var terms: (settings: ArchiveSettings, name: WriterName)?
     private var renewalTime: Int64
@@ -82,7 +82,7 @@ struct WritePermit {
             if terms?.settings != facts.settings || terms?.name != name { terms = nil }
             let since = progress?.hasUploads == true ? nil : shardSince
             return .admit(
-                Admission(
+                ArchiveAdmission(
                     settings: facts.settings,
                     name: name,
                     timeline: timeline,
@@ -104,7 +104,7 @@ struct WritePermit {
         return .takeOver(ObjectName(.takeover, of: progress.timeline, at: time), owner: name.owner, admission.archive)
     }
 
-    mutating func didAdmit(_ result: Admission.Result, at now: Int64) {
+    mutating func didAdmit(_ result: ArchiveAdmission.Result, at now: Int64) {
         admission = result
         terms = result.request.timeline == timeline ? (result.request.settings, result.request.name) : nil
         if result.request.renews { renewalTime = now + Self.renewalMilliseconds }

@@ -106,7 +106,7 @@ struct Intake {
     ///   - remark: a cause of a standstill that the feed does not know.
     ///   - silence: says what the feed waits for.
     mutating func conclude(
-        _ batch: Batch,
+        _ batch: StandbyBatch,
         after state: StandbyState,
         shownTime: Int64?,
         isDue: Bool,

@@ -10,7 +10,7 @@ internal import ApusProtocol
 
 /// Thread: the worker's, on the attempt's fiber.
 struct DeferredCalls {
-    private struct Batch {
+    private struct CallBatch {
         let node: NodeID
         var slot: Int?
         var call: TentativeCall
@@ -32,7 +32,7 @@ struct DeferredCalls {
     /// A script may loop without end after a call that should have stopped it.
     private static let ageLimitMilliseconds: Int64 = 50
 
-    private var batches: [Batch] = []
+    private var batches: [CallBatch] = []
     private var byteCount = 0
     private var start: Int64 = 0
 
@@ -57,7 +57,7 @@ struct DeferredCalls {
         if isEmpty { start = now }
         byteCount += call.statement.words.byteCount
         guard let index = batches.firstIndex(where: { $0.node == node }) else {
-            return batches.append(Batch(node: node, slot: slot, call: TentativeCall(call), numbers: [number]))
+            return batches.append(CallBatch(node: node, slot: slot, call: TentativeCall(call), numbers: [number]))
         }
         batches[index].call.subtransaction.commands.append(ShardCommand(call.statement))
         batches[index].call.options.formUnion(call.needsMemory ? [.isBatch, .needsMemory] : .isBatch)

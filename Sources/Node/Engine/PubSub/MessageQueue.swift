@@ -35,7 +35,7 @@ package struct CommittedMessages: Sendable {
 
 /// Has no lock and no clock. `MessageGate` shares it among the workers.
 struct MessageQueue {
-    enum Admission { case passes, queued, dropped }
+    enum Outcome { case passes, queued, dropped }
 
     private enum Entry {
         case commit(CommittedMessages)
@@ -69,7 +69,7 @@ struct MessageQueue {
     }
 
     /// Decides about a message that belongs to no commit across shards.
-    mutating func admit(_ message: HeldMessage) -> Admission {
+    mutating func admit(_ message: HeldMessage) -> Outcome {
         guard !isEmpty, !isOverdue || message.kind != .plain else { return .passes }
         guard followerByteCount < Self.followerByteLimit else { return .dropped }
         entries.append(.follower(message))

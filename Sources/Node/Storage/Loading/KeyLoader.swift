@@ -18,7 +18,7 @@ internal import Synchronization
 ///
 /// Thread: the one that reads the file, which must not be a worker.
 package final class KeyLoader {
-    private struct Batch {
+    private struct PartitionKeys {
         var keys: [RDBKey] = []
         /// The size of the keys and their values in the file.
         var byteCount = 0
@@ -28,7 +28,7 @@ package final class KeyLoader {
     private var keepsExpired: Bool
     private let isStaged: Bool
     private let backlogByteCount: Int
-    private var batches: [Batch]
+    private var batches: [PartitionKeys]
     /// The part of the file in which the keys of all batches lie.
     private var window = 0..<0
     private var delayedKeyCount = 0
@@ -53,7 +53,7 @@ package final class KeyLoader {
         self.storage = storage
         (self.keepsExpired, self.isStaged) = (keepsExpired, isStaged)
         backlogByteCount = storage.changeLog.backlog.byteCount
-        batches = [Batch](repeating: Batch(), count: storage.core.partitions.count)
+        batches = [PartitionKeys](repeating: PartitionKeys(), count: storage.core.partitions.count)
         tasks = LoadingTasks(storage.core, limit: 4 * storage.core.workerCount)
     }
 
@@ -191,7 +191,7 @@ package final class KeyLoader {
 
     private func pass(_ partition: Int) throws(RDBFileError) {
         let keys = batches[partition].keys
-        batches[partition] = Batch()
+        batches[partition] = PartitionKeys()
         guard !keys.isEmpty else { return }
         try tasks.run(on: partition % storage.core.workerCount) {
             [storage, isStaged, expected] (executor) throws(RDBFileError) in

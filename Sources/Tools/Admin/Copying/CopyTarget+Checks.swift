@@ -9,7 +9,7 @@ extension CopyTarget {
     ///
     /// - Parameter indexBytes: the memory of the indexes on each primary; nil if it is not known.
     /// - Returns: a sentence that compares the sizes.
-    mutating func require(_ inventory: Inventory, indexBytes: [NodeID: Int]?) throws -> String {
+    mutating func require(_ inventory: SourceInventory, indexBytes: [NodeID: Int]?) throws -> String {
         try require(databases: inventory.databases)
         if !inventory.libraries.isEmpty { try rights.requireOnAll([["FUNCTION", "LOAD", "REPLACE", ""]]) }
         try require(inventory.definitions)
@@ -71,13 +71,13 @@ extension CopyTarget {
     }
 
     /// Estimates the memory of a running source's indexes on each primary, from the memory that its keys do not explain.
-    func indexBytes(of inventory: Inventory, sourceByteCount: Int) -> [NodeID: Int] {
+    func indexBytes(of inventory: SourceInventory, sourceByteCount: Int) -> [NodeID: Int] {
         let total = inventory.definitions.indexes.isEmpty ? 0 : max(0, sourceByteCount - inventory.byteCount)
         return Dictionary(survey.owners.map { ($0.id, total / slotCount * $0.line.slots.count) }) { $1 }
     }
 
     /// Reads the files again, and measures the indexes for each primary. Returns nil if no limit depends on that.
-    func indexBytes(of inventory: Inventory, in files: [SnapshotFile], _ newTally: () -> ProgressCounter) throws
+    func indexBytes(of inventory: SourceInventory, in files: [SnapshotFile], _ newTally: () -> ProgressCounter) throws
         -> [NodeID: Int]?
     {
         guard hasMemoryLimit, !inventory.definitions.indexes.isEmpty else { return nil }
@@ -130,7 +130,7 @@ extension CopyTarget {
     }
 
     /// Warns if a restore can undo writes that are newer than its backup.
-    func warnings(aboutReplacing inventory: Inventory, takenAt unixMilliseconds: Int64) throws -> [String] {
+    func warnings(aboutReplacing inventory: SourceInventory, takenAt unixMilliseconds: Int64) throws -> [String] {
         // Other servers do not tell when they have last changed.
         let changed = survey.owners.filter { owner in
             Int64(owner.info["last_change_time_ms"]) ?? .max > unixMilliseconds

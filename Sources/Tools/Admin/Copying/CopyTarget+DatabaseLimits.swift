@@ -9,7 +9,7 @@ extension CopyTarget {
     /// Throws if a database has no room for its keys, and cannot evict any. A recovery ignores these limits.
     ///
     /// - Returns: the databases that will evict keys.
-    func requireRoomInDatabases(for inventory: Inventory) throws -> Set<Int> {
+    func requireRoomInDatabases(for inventory: SourceInventory) throws -> Set<Int> {
         guard hasDatabaseLimit, !cluster.access.entersRecovery else { return [] }
         let replacedShare = flushes ? 0 : try presentShare(of: inventory.samples.values)
         var overflowing: Set<Int> = []

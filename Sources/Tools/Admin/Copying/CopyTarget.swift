@@ -81,7 +81,7 @@ struct CopyTarget: Sendable {
     /// Makes the checks that need writes, and then deletes the keys if that was asked for.
     ///
     /// - Returns: a watch for all that happens to the cluster from now on.
-    func prepare(for inventory: Inventory?, _ reporter: any Reporter) throws -> TargetWatch {
+    func prepare(for inventory: SourceInventory?, _ reporter: any Reporter) throws -> TargetWatch {
         reporter.expect(.unfinished("No key was changed."))
         // The cluster may have changed while the plan was shown.
         var survey = try Self.wholeSurvey(of: cluster)
@@ -129,7 +129,7 @@ struct CopyTarget: Sendable {
 
     /// Stores and deletes a value of each type. This shows that the primary knows the types, and has its disk and its
     /// write quorum.
-    private func tryWrites(of inventory: Inventory, on owner: Survey.Node) throws {
+    private func tryWrites(of inventory: SourceInventory, on owner: Survey.Node) throws {
         let stem = "apus-probe-\(UInt64.random(in: 0 ... .max))-"
         let names = (0...).lazy.map { "\(stem)\($0)".requestBytes }
         guard let key = names.first(where: { owner.line.slots.contains($0.withBytes(hashSlot)) }) else { return }

@@ -27,7 +27,7 @@ extension RemoteCluster {
         let reading = ProgressCounter(title: "Checking the source", total: nil, unit: "bytes", reporter)
         let inventory =
             try target.isAtRisk || !options.databases.isWhole || source.mayHaveModules()
-            ? Inventory(of: source.shards, for: target, reading) : nil
+            ? SourceInventory(of: source.shards, for: target, reading) : nil
         let sizes =
             try inventory.map {
                 let indexBytes = target.indexBytes(of: $0, sourceByteCount: source.dataByteCount)
@@ -55,7 +55,7 @@ extension RemoteCluster {
             let tally = ProgressCounter(title: "Copying", total: source.keyCount, unit: "keys", reporter)
             let creation = IndexCreation(target)
             let followers = source.shards.map { shard in
-                Follower(
+                ImportReplica(
                     shard,
                     into: target,
                     present: present.filter(shard.holds),

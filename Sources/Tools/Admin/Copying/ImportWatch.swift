@@ -14,7 +14,7 @@ struct ImportWatch {
     )
     private static let (turnMicroseconds, idleTurnCount): (UInt32, Int) = (250_000, 8)
 
-    let followers: [Follower]
+    let followers: [ImportReplica]
     let source: ImportSource
     let target: CopyTarget
     /// The keys that the cluster had before.
@@ -199,7 +199,7 @@ struct ImportWatch {
         for follower in followers { follower.distrust(recopied) }
     }
 
-    private func followerStates() throws -> [Follower.State] { try followers.map { try $0.state() } }
+    private func followerStates() throws -> [ImportReplica.State] { try followers.map { try $0.state() } }
 
     private func requireNoFailover() throws {
         guard targetWatch.hasSeenFailover else { return }
@@ -226,6 +226,6 @@ struct ImportWatch {
     }
 }
 
-extension [Follower.State] {
-    fileprivate func total(_ count: (Follower.State) -> Int) -> Int { reduce(0) { $0 + count($1) } }
+extension [ImportReplica.State] {
+    fileprivate func total(_ count: (ImportReplica.State) -> Int) -> Int { reduce(0) { $0 + count($1) } }
 }

@@ -32,7 +32,7 @@ extension RemoteCluster {
         @Sendable func tally(_ title: String, _ reporter: any Reporter) -> ProgressCounter {
             ProgressCounter(title: title, total: files.reduce(0) { $0 + $1.byteCount }, unit: "bytes", reporter)
         }
-        let inventory = try Inventory(of: files, for: target, tally("Verifying the backup", reporter))
+        let inventory = try SourceInventory(of: files, for: target, tally("Verifying the backup", reporter))
         let placement = target.survey.placement
         // The manifest gives each key to one file.
         let repeatedCount =
@@ -94,7 +94,7 @@ extension CopyTarget {
     /// - Returns: the end of the sentence that reports the restored keys.
     fileprivate func conclude(
         _ files: [SnapshotFile],
-        _ inventory: Inventory,
+        _ inventory: SourceInventory,
         keyCount: Int,
         _ watch: inout TargetWatch,
         _ reporter: any Reporter,

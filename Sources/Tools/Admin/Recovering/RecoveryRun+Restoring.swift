@@ -24,7 +24,7 @@ extension RecoveryRun {
             }
         }
         let total = files.reduce(0) { $0 + $1.byteCount }
-        let inventory = try Inventory(
+        let inventory = try SourceInventory(
             of: files,
             under: definitions?.placement ?? plan.damage.survey.placement,
             hasColdValues: limited.contains(where: \.primary.info.hasColdValues),
@@ -76,7 +76,7 @@ extension RecoveryRun {
             do {
                 let reporter = StepReporter(reporter)
                 let change = try target.restoring(from: [backup], copyOptions, selecting: selection, reporter)
-                let omissions = change.remarks.filter { $0.hasPrefix(Inventory.omissionHeading) }
+                let omissions = change.remarks.filter { $0.hasPrefix(SourceInventory.omissionHeading) }
                 omissions.forEach(reporter.note)
                 if state.precedesLoss, state.logicalTime > 0, !omissions.isEmpty {
                     reporter.note(

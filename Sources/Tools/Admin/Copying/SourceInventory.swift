@@ -8,7 +8,7 @@ internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusSystem
 
-struct Inventory: Sendable {
+struct SourceInventory: Sendable {
     static let omissionHeading = "Left out:"
 
     /// The memory of each slot's keys on a node of Apus. All slots here are those of the target.
@@ -128,7 +128,7 @@ struct Inventory: Sendable {
         let placement: Placement
         let hasColdValues: Bool
         var trial: ValueTrial?
-        var inventory = Inventory()
+        var inventory = SourceInventory()
         var unchecked: [Key] = []
         let inspector = PayloadInspector()
         let now = Clock.unixMilliseconds()

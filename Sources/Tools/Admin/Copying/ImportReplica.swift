@@ -6,7 +6,7 @@ internal import ApusSystem
 internal import Synchronization
 
 /// Thread: any.
-final class Follower: Sendable {
+final class ImportReplica: Sendable {
     struct State {
         var hasSnapshot = false
         /// The source's replication offset up to which the changes were passed on.

@@ -10,9 +10,9 @@ internal import ApusArchive
 internal import ApusConfiguration
 internal import ApusProtocol
 
-package struct Admission: Sendable {
+package struct ArchiveAdmission: Sendable {
     package struct Result: Sendable {
-        let request: Admission
+        let request: ArchiveAdmission
         let archive: Archive
         /// The store and the encryption key. With another one, the past of the node does not count.
         let place: String

@@ -2,7 +2,7 @@
 
 internal import ApusArchive
 
-package struct Survey: Sendable {
+package struct StoreSurvey: Sendable {
     package struct Result: Sendable {
         let inventory: Inventory
         /// Those within the retention.

@@ -31,7 +31,7 @@ struct BatchTarget {
     }
 }
 
-struct Batch {
+struct StandbyBatch {
     /// The chore that removes all indexes, as a flush of a single server does.
     static let indexRemoval: [[UInt8]] = []
     /// Readers wait while a batch runs.
