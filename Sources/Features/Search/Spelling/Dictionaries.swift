@@ -5,6 +5,7 @@
 internal import ApusCommands
 internal import ApusPersistence
 internal import ApusProtocol
+internal import ApusScatterGather
 internal import Synchronization
 
 final class Dictionaries: FeatureState {

@@ -33,7 +33,7 @@ enum DuplicatePolicy: Int, CaseIterable {
 
 struct Series {
     /// The result of examining a new sample.
-    enum Examination {
+    enum SampleVerdict {
         case latest(Sample)
         /// It is not the latest, or replaces a value.
         case late(Sample, replacing: Double?)
@@ -84,7 +84,7 @@ struct Series {
 
     /// - Parameter given: the policy of the command.
     @inline(__always)
-    func examine(_ sample: Sample, _ given: DuplicatePolicy?) throws(CommandError) -> Examination {
+    func examine(_ sample: Sample, _ given: DuplicatePolicy?) throws(CommandError) -> SampleVerdict {
         guard let last = samples.last else { return .latest(sample) }
         if given ?? policy == .last, source == nil, sample.time >= last.time, sample.time - last.time <= tolerance.time,
             (sample.value - last.value).magnitude <= tolerance.value
@@ -95,7 +95,7 @@ struct Series {
     }
 
     @inline(never)
-    private func examineLate(_ sample: Sample, _ policy: DuplicatePolicy) throws(CommandError) -> Examination {
+    private func examineLate(_ sample: Sample, _ policy: DuplicatePolicy) throws(CommandError) -> SampleVerdict {
         guard sample.time >= oldestTime else { throw .text("ERR TSDB: Timestamp is older than retention") }
         guard let old = samples.find(in: sample.time...sample.time) else { return .late(sample, replacing: nil) }
         let value = try policy.value(replacing: old.value, by: sample.value)
