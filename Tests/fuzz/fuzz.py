@@ -1,5 +1,5 @@
 """Sends random calls, payloads, requests and files to a server. Fails if the server crashes, hangs or sends an invalid
-reply.
+reply, or if the real Redis or Valkey refuses a value that the calls have left.
 
 A run consists of episodes. Each starts its own servers, and has its own seed for its random choices. A
 failure prints the seed, and the shortest list of calls that was found to cause it. `--seed N --episodes 1` repeats an
@@ -29,6 +29,7 @@ import files  # noqa: E402
 import grammar  # noqa: E402
 import nodes  # noqa: E402
 import payloads  # noqa: E402
+import peer_loads  # noqa: E402
 import values  # noqa: E402
 import wire  # noqa: E402
 
@@ -130,6 +131,7 @@ class Fuzzer:
                     raise OSError("the process has ended")
             for connection in unchecked:
                 connection.leave()
+            peer_loads.assert_peers_load(node)
             self._stop(node)
         except ERRORS as error:
             unanswered = [

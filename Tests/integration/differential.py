@@ -8,6 +8,8 @@ import os
 import random
 import time
 
+from nodes import IS_APUS, Node
+from peer_loads import assert_peers_load
 from wire import command
 
 #: Passed to the processes of pytest-xdist in the environment, because all of them must collect the same tests.
@@ -203,7 +205,8 @@ def compare(server, peer, makers, keys, *, seed=SEED, version=2, same=None, avoi
 
     `avoid(words)` returns whether a command must not be sent, for example because its effect is random.
 
-    `epilogue(key)` returns the commands that compare the value of each key at the end.
+    `epilogue(key)` returns the commands that compare the value of each key at the end. The newest peers must then
+    accept these values.
     """
     generator = Generator(seed, makers, keys, avoid)
     contest = Contest((server, peer), version, same)
@@ -226,6 +229,8 @@ def compare(server, peer, makers, keys, *, seed=SEED, version=2, same=None, avoi
         exchange([words for key in keys for words in epilogue(key)] if epilogue else [["PING"]])
     finally:
         contest.close()
+    if IS_APUS and isinstance(server, Node):
+        assert_peers_load(server)
 
 
 def reproducer(contest, history):

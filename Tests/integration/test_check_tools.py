@@ -83,3 +83,41 @@ def test_changes_after_a_timestamp_are_cut(check, tmp_path):
 
     assert check("aof", "--truncate-to-timestamp", "100", file, says="Successfully truncated") == 0
     assert file.read_bytes() == kept
+
+
+def repair(file):
+    return subprocess.run([APUS[0], "check", "aof", "--fix", file], input="y\n", capture_output=True, text=True)
+
+
+def test_each_repair_keeps_what_it_cuts(tmp_path):
+    file = tmp_path / "appendonly.aof"
+    for number, end in enumerate([b"*2\r\n$3", b"damage" + COMPLETE], 1):
+        file.write_bytes(COMPLETE + end)
+        file.chmod(0o600)
+
+        done, copy = repair(file), tmp_path / f"appendonly.aof.cut-{number}"
+
+        assert done.returncode == 0 and str(copy) in done.stdout
+        assert (file.read_bytes(), copy.read_bytes(), copy.stat().st_mode & 0o777) == (COMPLETE, end, 0o600)
+
+
+@pytest.mark.parametrize(
+    "content",
+    [b"\x1f\x8b\x08" + bytes(20), b"file a.aof seq 1 type i\n", b"# Settings\nport 1\n", b"VCS\x01\x09\x00\x01abcd"]
+    + [b"REDIS0099\xff", b"* a list\n", b"\xef\xbb\xbf" + COMPLETE],
+)
+def test_a_file_of_an_unknown_format_is_never_cut(tmp_path, content):
+    file = tmp_path / "appendonly.aof"
+    file.write_bytes(content)
+
+    assert repair(file).returncode == 1 and file.read_bytes() == content
+
+
+def test_the_server_keeps_the_incomplete_end_that_it_cuts(start):
+    node = start("apus", "--appendonly", "yes")
+    node.stop()
+    (part,) = node.folder.glob("appendonlydir/*.incr.aof")
+    part.write_bytes(TORN)
+
+    assert node.start().call("MGET", "a", "b") == [b"1", None]
+    assert part.with_name(part.name + ".cut-1").read_bytes() == TORN[len(COMPLETE) :]

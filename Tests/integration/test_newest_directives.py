@@ -15,7 +15,8 @@ pytestmark = pytest.mark.apus_only
 
 def test_tuning_is_accepted_with_a_warning(start):
     values = {"backupdirname": "b", "forkless-policy": "prefer-forkless", "hash-min-template-entries": "4"}
-    values |= {"repl-compression": "lz4", "rdbcompression": "zstd"}
+    values |= {"repl-compression": "lz4", "rdbcompression": "zstd", "stream-stats": "yes"}
+    values |= {"json-auto-create-deep-paths": "yes", "json-legacy-rdb-depth-limit": "no"}
     node = start("apus", *(word for name, value in values.items() for word in (f"--{name}", value)))
 
     assert {name: node.call("CONFIG", "GET", name)[1].decode() for name in values} == values
@@ -29,6 +30,28 @@ def test_a_demand_that_is_not_met_prevents_the_start(start, name):
     node = start("apus", f"--{name}", "yes", cluster=True, start=False).launch()
 
     assert node.wait() == 1 and name in node.log() and "Bad directive" not in node.log()
+
+
+def configured(start, text):
+    node = start("apus", start=False)
+    (node.folder / "apus.conf").write_text(text)
+    node.options.insert(0, "apus.conf")
+    return node
+
+
+def test_a_configuration_may_forbid_what_apus_lacks(start):
+    rules = "+@all -backup -@pathhash -config|info -ts.nrange -get"
+    node = configured(start, f'user app on nopass ~* {rules}\nrename-command BACKUP ""\n').start()
+
+    assert node.call("ACL", "LIST")[0].decode().endswith(rules)
+    assert node.call("ACL", "DRYRUN", "app", "CONFIG", "GET", "port") == "OK"
+    assert b"no permissions" in node.call("ACL", "DRYRUN", "app", "GET", "k")
+    assert "rename-command has no effect on 'backup'" in node.log()
+
+
+@pytest.mark.parametrize("line", ["user app +@all -flushal", "user app +@all -@dangeros", 'rename-command FLUSHAL ""'])
+def test_a_misspelled_prohibition_prevents_the_start(start, line):
+    assert configured(start, line).launch().wait() == 1
 
 
 def test_a_protected_bus_keeps_its_secret(start):

@@ -2,6 +2,7 @@
 
 import random
 import struct
+import subprocess
 import zlib
 
 import pytest
@@ -9,9 +10,11 @@ import pytest
 import tool
 from gateways import is_error
 from module_files import length
+from nodes import APUS
 from test_field_expiry import sealed
 from test_foreign_changes import fake, pass_on, primary, replica  # noqa: F401
 from test_member_expiry import LATE, expiries
+from wire import command
 
 pytestmark = pytest.mark.apus_only
 
@@ -119,10 +122,10 @@ def test_a_bitmap_becomes_the_string_with_its_bits(server):
         assert server.call("GET", "bits") == expected
 
 
-def zstd_file():
+def zstd_file(block_count=9):
     """The value is far larger than the frame, whose blocks repeat one byte."""
-    head, tail = b"VALKEY081" + key(b"k", b"\x00" + length(900_000)), rdb(magic=b"")
-    blocks = [(len(head) << 3, head), *[(100_000 << 3 | 2, b"x")] * 9, (len(tail) << 3 | 1, tail)]
+    head, tail = b"VALKEY081" + key(b"k", b"\x00" + length(100_000 * block_count)), rdb(magic=b"")
+    blocks = [(len(head) << 3, head), *[(100_000 << 3 | 2, b"x")] * block_count, (len(tail) << 3 | 1, tail)]
     frame = b"\x28\xb5\x2f\xfd\x00\x58" + b"".join(word.to_bytes(3, "little") + content for word, content in blocks)
     return b"VCS\x01\x02\x00\x01" + frame
 
@@ -131,6 +134,34 @@ def test_a_file_of_valkey_may_be_compressed_with_zstd(start):
     node = holding(start, zstd_file())
     node.start()
     assert node.call("GET", "k") == b"x" * 900_000
+
+
+def test_the_check_accepts_a_compressed_base_and_cuts_only_what_follows_it(tmp_path):
+    file, whole = tmp_path / "base.rdb", zstd_file() + command("SET", "a", 1)
+    for content in zstd_file(), whole, whole + b"*3\r\n$3":
+        file.write_bytes(content)
+
+        subprocess.run([APUS[0], "check", "aof", "--fix", file], input=b"y\n", check=True, capture_output=True)
+
+        assert file.read_bytes() == content[: len(whole)]
+
+
+SPARSE = rdb(*(key(b"%d" % number, bitmap(bytes(8), 300 << 20)) for number in range(6)))
+LONG_NAMES = rdb(
+    b"\xf2\x00\x01" + text(b"n" * 100_000), *(key(b"%d" % number, b"\x20\x00" + text(b"v")) for number in range(5000))
+)
+
+
+@pytest.mark.parametrize(
+    ("content", "limit"),
+    [(SPARSE, "100mb"), (SPARSE, 0), (LONG_NAMES, "20mb"), (zstd_file(20_000), "20mb")],
+    ids=["bitmaps", "no maxmemory", "templates", "zstd"],
+)
+def test_a_small_file_cannot_take_gigabytes(start, content, limit):
+    node = holding(start, content)
+    node.options += ["--maxmemory", str(limit)]
+
+    assert node.launch().wait() == 1 and "a higher maxmemory allows that" in node.log()
 
 
 @pytest.mark.parametrize(

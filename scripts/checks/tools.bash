@@ -38,7 +38,7 @@ install_tools() {
     for part in "$@"; do
         [[ $part =~ ^(unit|simulate|package)$ ]] || need_python
         if [[ $part =~ ^(integration|races|fuzz)$ ]]; then need_valkey; fi
-        if [[ $part =~ ^(integration|races|redis-py)$ ]]; then need_redis8; fi
+        if [[ $part =~ ^(integration|races|fuzz|redis-py)$ ]]; then need_redis8; fi
         if [ "$part" = integration ]; then need_prometheus && need_old_redis_py && need_minio && need_newer_curl; fi
         if [ "$part" = install ]; then need_packing_tools && need_helm && need_minio; fi
         if [ "$part" = podman ]; then need_packing_tools; fi
