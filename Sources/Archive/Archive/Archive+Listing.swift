@@ -1,7 +1,7 @@
 // Lists the objects of an archive by their logical times.
 
 extension Archive {
-    /// Those of which the retention deletes objects. The log is the first.
+    /// The folders from which the retention deletes objects. The folder of the log is the first.
     static let folders = ["log", "base", "notes", "definitions"]
 
     /// Visits the objects of a folder from a time on, until `visit` returns false.

@@ -9,7 +9,7 @@ extension WallTime {
         for word in words { guard spelling.take(word.dropLast(word.hasSuffix(",") ? 1 : 0)) else { return nil } }
         guard let clock = spelling.clockText else { return nil }
         let zone = spelling[.offset] ?? spelling[.zone] ?? ""
-        // The name of a zone is ambiguous, so only those of UTC and of this machine count.
+        // The name of a zone is ambiguous, so only the names of UTC and of this machine count.
         let offset = WallTime(iso: "1970-01-02t00:00\(zone)").flatMap {
             $0.isLocal ? nil : 86_400_000 - $0.milliseconds
         }

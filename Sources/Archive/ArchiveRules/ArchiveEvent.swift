@@ -77,9 +77,9 @@ package enum ArchiveEvent: Sendable {
 }
 
 package enum ArchiveEffect: Sendable {
-    /// Its lane is free, and must answer with `finished`.
+    /// The job's lane is free. The lane must answer with `finished`.
     case run(StoreJob)
-    /// The answer to `logged`. It is repeated until a base is written.
+    /// The answer to `logged`. The effect is repeated until a base is written.
     case takeBase
     /// The next tick must have all log so far.
     case seal

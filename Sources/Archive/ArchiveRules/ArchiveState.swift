@@ -10,7 +10,7 @@ internal import ApusProtocol
 package struct ArchiveState: Sendable {
     private let startTime: Int64
     private var facts = NodeFacts()
-    /// The last one that the node had. After it has left its cluster, it uploads the end of its log under that name.
+    /// The last name that the node had. After the node has left its cluster, it uploads the end of its log under that name.
     private var writer: WriterName?
     /// Since which steady time the node waits for its cluster to serve again.
     private var namelessSince: Int64?

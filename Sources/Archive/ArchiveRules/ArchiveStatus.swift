@@ -20,7 +20,7 @@ package struct ArchiveStatus: Sendable {
     package var ageMilliseconds: Int64?
     /// The store has a base of this node's timeline, and its log before this logical time.
     package var restorableTime: Int64?
-    /// Whether the node has slots, or has not uploaded all log of those that it had.
+    /// Whether the node has slots, or has not uploaded the whole log of its former slots.
     package var isPending = false
     package var failure: String?
     /// Whether a gap has appeared in the last day, and since CONFIG RESETSTAT.

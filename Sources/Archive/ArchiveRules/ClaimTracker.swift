@@ -5,7 +5,7 @@ package import ApusCluster
 internal import ApusProtocol
 
 package struct ClaimTracker: Sendable {
-    /// The node owns these, but their data are not back yet.
+    /// The node owns these slots, but their data are not back yet.
     package var recoveringSlots = SlotSet()
     /// See `Note.node`.
     private var node: UInt64 = 0

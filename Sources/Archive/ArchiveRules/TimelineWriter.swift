@@ -1,4 +1,4 @@
-// Makes the marks and notes of a primary, and follows those that a replica gets. It has no lock, clock or file.
+// Makes the marks and notes of a primary, and follows them on a replica. It has no lock, clock or file.
 //
 // It records why a timeline begins, and why the timeline has each slot. For the readers of version 1.3, it also fills
 // in the `TimelineOrigin`, the node and the donors.
@@ -43,7 +43,7 @@ package struct TimelineWriter: Sendable {
     private var notedClaim: Claim?
     /// The slots that the shard has had without a pause, since a note of this timeline or since before the timeline.
     private var keptSlots: SlotSet
-    /// Their recovery has ended, and no note says so yet.
+    /// The slots whose recovery has ended, which no note says yet.
     private var recoveredSlots = SlotSet()
 
     /// The timeline that this node has written before its restart.
@@ -162,7 +162,7 @@ package struct TimelineWriter: Sendable {
     /// The node has started.
     ///
     /// - Parameters:
-    ///   - lineage: that of the loaded files; nil if they have no position in this archive.
+    ///   - lineage: the lineage of the loaded files; nil if they have no position in this archive.
     ///   - own: the end of the log that the node has written last.
     package mutating func resume(_ lineage: Lineage?, after own: (timeline: TimelineID, end: Int64)?, hasKeys: Bool) {
         // Other files may have changes that the archive has never seen.

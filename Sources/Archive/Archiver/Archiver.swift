@@ -24,7 +24,7 @@ package protocol ArchiverHost: AnyObject, Sendable {
     /// Changes when `definitions` does.
     var definitionsVersion: Int { get }
     var definitions: Definitions { get }
-    /// See `MarkContext.confirmedOffset`. It takes no lock.
+    /// See `MarkContext.confirmedOffset`. Reading it takes no lock.
     var confirmedOffset: Int64? { get }
     /// Asks the replicas to confirm changes for which no client waits, such as expiries.
     func requestConfirmation()
@@ -48,7 +48,7 @@ package final class Archiver: Sendable {
         var loggedSecond: Int64 = 0
         /// Whether the sync thread has yet to switch the archive off.
         var isStopping = false
-        /// Whether the last bounded wait for a sync has ended without it.
+        /// Whether the last bounded wait for a sync has timed out.
         var isSyncLate = false
         var threadFailure: String?
     }
@@ -57,7 +57,7 @@ package final class Archiver: Sendable {
     unowned let host: any ArchiverHost
     let parts: Mutex<Parts>
     let rules = Mutex(ArchiveState(at: ArchiveInstant(steady: 0, logical: 0)))
-    /// Held while the disk is written, so no worker takes it, except to start. It comes before all other locks.
+    /// Held while the disk is written, so no worker takes it, except to start. This lock comes before all others.
     let spooler = Mutex<Spooler?>(nil)
     /// Whether a thread holds `spooler` in `spoolLog`.
     let isSpooling = Atomic(false)
@@ -263,7 +263,7 @@ package final class Archiver: Sendable {
         guard let timeline = marker.ownTimeline(in: log.history) else { return }
         logConfirmation()
         noteDefinitions(of: timeline.id, at: clock.time(), evenIfUnchanged: false)
-        // While the log stands still, only the age of a base can make another one due.
+        // While the log stands still, only the age of a base can make a new base due.
         let second = executor.now / 1000
         guard
             parts.withLock({ exchange(&$0.loggedSecond, with: second) }) != second
@@ -351,7 +351,7 @@ package final class Archiver: Sendable {
     /// Whether the spool loses log because its disk has failed.
     package var hasSpoolError: Bool { isSpoolFailing.load(ordering: .relaxed) && parts.withLock { $0.marker != nil } }
 
-    /// See `ArchiveStatus.isPending`. It is much cheaper than the whole status.
+    /// See `ArchiveStatus.isPending`. This property is much cheaper than the whole status.
     package var isPending: Bool {
         let isOn = parts.withLock { $0.marker != nil }
         return rules.withLock { (isOn || $0.hasDiskFailure) && $0.isPending }

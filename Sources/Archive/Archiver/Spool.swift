@@ -29,7 +29,7 @@ final class Spool: Sendable {
     private struct State {
         /// The files of the log that are no objects yet.
         var openFiles: [SegmentFile] = []
-        /// These wait for `publish`.
+        /// The sealed pieces and their position wait for `publish`.
         var (sealed, position) = ([Sealed](), SpoolPosition?.none)
         /// Why `publish` has left out a piece.
         var failure: SystemError?
@@ -233,7 +233,7 @@ final class Spool: Sendable {
 
     /// Leaves a piece to the next `publish`, so that the caller does not wait for the disk.
     ///
-    /// - Parameter position: the one at the end of the piece.
+    /// - Parameter position: the position at the end of the piece.
     func seal(_ piece: Sealed, at position: SpoolPosition) {
         state.withLock { state in
             state.position = position

@@ -28,7 +28,7 @@ struct Spooler {
 
         var name: ObjectName { ObjectName(.log(offsets, serial: serial, wallTime: wallTime), of: timeline, at: time) }
 
-        /// The name of its file while it is open. It mentions no note that a loss of power could cut off.
+        /// The name of the piece's file while it is open. The name mentions no note that a loss of power could cut off.
         var openName: String {
             var start = self
             start.serial = notes.first.map { $0.serial - 1 } ?? serial

@@ -52,7 +52,7 @@ package struct LogQuery {
 
 package struct LoggedCommand: Encodable {
     package let unixMilliseconds: Int64
-    /// The last wall time without it; nil if that cannot be restored, or not yet, or if the clocks have shown it twice.
+    /// The last wall time before the change; nil if that time cannot be restored, or not yet, or if the clocks have shown it twice.
     package let before: Int64?
     /// The same moment as an argument of `--to`, also where the wall time is not unique.
     package let beforeName: String?

@@ -10,7 +10,7 @@ internal import Glibc
 extension ArchiveReader {
     private static let patienceMilliseconds: Int64 = 30_000
 
-    /// - Parameter intents: they are open in the timeline at the resolved cut, and were decided before it.
+    /// - Parameter intents: the intents that are open in the timeline at the resolved cut, and were decided before it.
     func changes(releasing intents: Set<TransactionID>, of timeline: TimelineID, after cut: Cut) throws -> [FeedChange]
     {
         let (feed, start) = (try feed(after: cut.time), Clock.steadyMilliseconds())

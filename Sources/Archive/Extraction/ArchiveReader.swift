@@ -65,7 +65,7 @@ package struct ArchiveReader: Sendable {
         clock = WallClock(catalog)
     }
 
-    /// Restores only these slots from now on. It does not ask the store.
+    /// Restores only these slots from now on. The store is not asked.
     mutating func select(_ slots: SlotSet?) {
         (self.slots, catalog) = (slots, inventory.catalog(of: slots))
         clock = WallClock(catalog)

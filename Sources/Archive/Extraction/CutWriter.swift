@@ -28,7 +28,7 @@ struct CutWriter {
     private let progress: ProgressCounter
     private let space: ScratchSpace
     private var decisions: Decisions
-    /// Those of a log that names none, as that of 1.2.
+    /// The settings for a log that does not name its own, such as a log of 1.2.
     private let assumedSettings: ReplaySettings
 
     init(
@@ -96,7 +96,7 @@ struct CutWriter {
 
     /// Passes each shard to `output` as an RDB file, with nil after it. Returns the intents that are open.
     ///
-    /// The keys that are imported one by one come first, so that those of their source replace them.
+    /// The keys that are imported one by one come first, so that the keys of their source replace them.
     ///
     /// - Parameter releases: gives the changes of some open intents of a timeline.
     func export(

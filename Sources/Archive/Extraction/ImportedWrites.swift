@@ -14,7 +14,7 @@ struct ImportedWrites: Sendable {
     private var keys: Set<KeyName> = []
     private var time: Int64 = 0
 
-    /// - Parameter slots: those that the shard imports.
+    /// - Parameter slots: the slots that the shard imports.
     init(in slots: SlotSet, since startTime: Int64) { (self.slots, self.startTime) = (slots, startTime) }
 
     mutating func follow(_ entry: LogReader.Entry, _ table: CommandTable) {

@@ -12,7 +12,7 @@ struct LogReader {
         case time(Int64)
         /// The following entries were written with these settings.
         case settings(ReplaySettings)
-        /// Those of a MULTI come directly before its EXEC.
+        /// The records of a MULTI come directly before its EXEC.
         case record(Record)
         /// The primary has a change from here on that its log lacks.
         case unloggedChange
@@ -20,15 +20,15 @@ struct LogReader {
         case partialCopy(Bool)
         /// The rule that holds from here on. Each mark repeats it.
         case placement(PlacementRule)
-        /// It is valid during the visit.
+        /// The change is valid only during the visit.
         case change(LogChange)
-        /// SELECT, MULTI, EXEC, or the PING with a rule of placement. A replay runs it, too. It is valid during the visit.
+        /// SELECT, MULTI, EXEC, or the PING with a rule of placement. A replay runs it, too. Its arguments are valid during the visit.
         case control(LogVerb, Arguments)
     }
 
     let archive: Archive
     let leg: ReplayRoute.Leg
-    /// Those of a log that names none, as that of 1.2.
+    /// The settings for a log that does not name its own, such as a log of 1.2.
     var assumedSettings = ReplaySettings()
 
     /// The objects that can have entries from an offset on, and up to a time.
@@ -62,8 +62,8 @@ struct LogReader {
 
     /// Visits the entries from the start of a command up to the first mark after a time.
     ///
-    /// - Parameter database: the one that the log has selected at the start, if that is known.
-    /// - Returns: the one that it has selected at the end.
+    /// - Parameter database: the database that the log has selected at the start, if that is known.
+    /// - Returns: the database that the log has selected at the end.
     @discardableResult
     func read(
         from start: Int64,

@@ -17,13 +17,13 @@ package final class Feed {
         /// About so much of each shard's log waits in memory for other shards.
         var bufferByteLimit: Int64 = 8 << 20
 
-        /// - Parameter assumedSettings: those of a log that names none, as that of 1.2.
+        /// - Parameter assumedSettings: the settings for a log that does not name its own, such as a log of 1.2.
         package init(_ table: CommandTable, assuming assumedSettings: ReplaySettings = ReplaySettings()) {
             (self.table, self.assumedSettings) = (table, assumedSettings)
         }
     }
 
-    /// One request of S3 gives so many names.
+    /// One request to S3 returns at most this many names.
     private static let pageLength = 1000
     /// A slow node uploads a note at most so long after the others have passed its time.
     private static let noteMilliseconds: Int64 = 600_000
@@ -404,7 +404,7 @@ package final class Feed {
         return (end, lacksNotes)
     }
 
-    /// Returns whether there are new ones.
+    /// Returns whether there are new notes.
     private func readNotes() throws -> Bool {
         var (names, notes) = ([ObjectName](), [(note: Note, timeline: TimelineID)]())
         try archive.list("notes", from: max(0, cursor.time - Self.noteMilliseconds)) { name in

@@ -21,7 +21,7 @@ package struct FeedCursor: Equatable, Sendable, CustomStringConvertible {
         var next: LogPoint
         /// The end of the last change that the reader has got. The part of a transaction can lie beyond `next`.
         var reach: LogPoint
-        /// The selected one. Only a log of 1.2 does not name it at each mark.
+        /// The selected database. Only a log of 1.2 does not name it at each mark.
         var database: Int?
         /// The reader has not got the changes of these intents.
         var openIntents: Set<TransactionID> = []

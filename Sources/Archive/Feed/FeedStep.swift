@@ -12,7 +12,7 @@ package struct FeedChange {
     package let database: Int
     package let command: Command
     package let words: OwnedArguments
-    /// That of its first key, or of the single-shard database that it empties.
+    /// The slot of the first key, or of the single-shard database that the command empties.
     let slot: Int?
     /// Set for a FLUSHALL or FLUSHDB that has emptied only these slots.
     package internal(set) var flushedSlots: SlotSet?
@@ -50,7 +50,7 @@ package struct FeedStep {
         package let time: Int64
     }
 
-    /// They come before the entries.
+    /// The rollbacks come before the entries.
     package let rollbacks: [Rollback]
     package let entries: [FeedEntry]
     /// In Unix milliseconds, by the median of the clocks of the primaries.
@@ -67,7 +67,7 @@ package struct FeedBreak: Error, CustomStringConvertible {
         case overtaken
         /// A part of the log is missing. A node that is away may still upload it.
         case gap
-        /// The source has lost data, or has got others.
+        /// The source has lost data, or has got other data.
         case replacedData
         /// The data have a change that no command repeats. A copy of a later time has it.
         case unloggedChange

@@ -12,7 +12,7 @@ package struct Postponement: Sendable {
     /// A key that is overdue at the end waits so long for the verdict of the source.
     private static let graceMilliseconds = 60_000
 
-    /// Its arguments are the first and the last postponed time, the offset, and the grace.
+    /// The script's arguments are the first and the last postponed time, the offset, and the grace.
     private static let script = """
         local first, last, offset, grace = tonumber(ARGV[1]), tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
         local function due(time)

@@ -189,7 +189,7 @@ extension Applier {
 
     /// Applies all that the archive had at the call.
     private func drain(_ limit: ApplyLimit) throws {
-        // The first end may be that of an earlier list.
+        // The first end may belong to an earlier list.
         var endCount = 0
         while endCount < 3 {
             if try advance(limit) != .hasMore { endCount += 1 }

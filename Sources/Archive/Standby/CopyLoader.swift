@@ -16,7 +16,7 @@ final class CopyLoader: @unchecked Sendable {
     private var reader = CopyLoader.makeReader()
     private var batch: StandbyBatch?
     private let target: BatchTarget
-    /// That of a source in cluster mode, until the standby has it.
+    /// The placement of a source in cluster mode, until the standby has adopted it.
     private var placement: Placement?
     /// Each file has all libraries and indexes.
     private var chores: [[[UInt8]]] = []

@@ -11,7 +11,7 @@ struct Fence: Equatable {
 
     /// The newest logical time of the fenced archive. A side that has begun to lead later is not meant.
     let time: Int64
-    /// It also stops the standby with this identity, because the yield to it was taken back.
+    /// The fence also stops the standby with this identity, because the yield to it was taken back.
     let identity: UInt64
     /// The archive of the promoted side; empty if it has none.
     let url: String

@@ -44,7 +44,7 @@ final class Follower {
     private var definitions: (due: ObjectName?, applied: ObjectName?)
     /// After a copy, the transactions of which it may have only a part.
     private var openIntents: Set<TransactionID>?
-    /// Set while a copy waits for that of the source.
+    /// Set while this standby waits for a copy that the source is making itself.
     private var sourceCopy: SourceCopy?
 
     init(_ data: LocalData) { self.data = data }
@@ -84,10 +84,10 @@ final class Follower {
 
     // MARK: Copying
 
-    /// Replaces the data. They stay until the first shard of the source was rebuilt.
+    /// Replaces the data. The old data stay until the first shard of the source was rebuilt.
     ///
     /// - Parameters:
-    ///   - limit: for the later time that serves if the source was copying at the wanted one.
+    ///   - limit: for the later time that serves if the source was copying at the wanted time.
     ///   - note: for a side that gets a new source.
     func copy(from url: String, _ wanted: CopyTime, within limit: ApplyLimit = ApplyLimit(), note: Term? = nil) throws {
         (feed, held, openIntents, definitions) = (nil, nil, nil, (nil, nil))
@@ -292,7 +292,7 @@ final class Follower {
         return "The standby waits for \(feed.awaited)." + (feed.awaitsFormerOwner ? advice : "")
     }
 
-    /// A short rollback causes a new copy. After a long one, the standby keeps its data.
+    /// A short rollback causes a new copy. After a long rollback, the standby keeps its data.
     private func rollback(at time: Int64, of progress: StandbyProgress) throws -> FeedBreak {
         let start = (progress.cursor?.time ?? 0) - Intake.rollbackMilliseconds
         let isLong = try open(progress.url).hasTakenBackChanges(before: start)

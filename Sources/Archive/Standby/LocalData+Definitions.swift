@@ -19,7 +19,7 @@ extension LocalData {
         "already exists", "not found", "unknown index", "no such index", "does not exist", "duplicate field",
     ]
 
-    /// Only the first one can have run before, so the chores keep their order.
+    /// Only the first chore can have run before, so the chores keep their order.
     func runChores() throws {
         while let chore = try state().progress.chores.first {
             try run(chore: chore)

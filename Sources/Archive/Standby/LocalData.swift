@@ -25,7 +25,7 @@ final class LocalData {
 
     func forgetState() { known = nil }
 
-    /// Waits for open batches, also for those of a former applier.
+    /// Waits for open batches, also for the batches of a former applier.
     func state() throws -> StandbyState {
         if let known { return known }
         if let map = node.core.conditions.current.slotMap {
@@ -71,7 +71,7 @@ final class LocalData {
 
     /// Runs a batch on all shards, or on none.
     ///
-    /// - Parameter patienceMilliseconds: so long it is sent again, if the records show that it has not run.
+    /// - Parameter patienceMilliseconds: the batch is sent again for so long, if the records show that it has not run.
     func commit(
         _ batch: StandbyBatch,
         skipsAhead: Bool = false,
@@ -202,8 +202,8 @@ final class LocalData {
         }
     }
 
-    /// A server without persistence gets no file, because a restart would load it however old it is. One without an
-    /// archive needs a file to remember its role.
+    /// A server without persistence gets no file, because a restart would load it however old it is. A server without
+    /// an archive needs a file to remember its role.
     private var needsRDBFile: Bool {
         let configuration = node.currentConfiguration
         return !configuration.savePoints.isEmpty

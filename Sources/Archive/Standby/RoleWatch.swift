@@ -49,7 +49,7 @@ final class RoleWatch {
         }
         (progress.cursor, progress.owesFence) = (nil, false)
         var next = StandbyRecord(.superseded)
-        // No batch of the applier may follow it.
+        // No batch of the applier may follow this record.
         (next.serial, next.progress) = (record.serial + 2, progress.encoded)
         guard serves, node.replaceStandbyRecord(record, by: next) else { return .mustHoldWrites }
         node.log.warning("This node refuses writes from now on. \(progress.failure)")

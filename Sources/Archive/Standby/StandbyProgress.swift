@@ -23,18 +23,18 @@ struct StandbyProgress: Equatable, Sendable {
     /// The time between two uploads of the source.
     var intervalMilliseconds: Int64 = 0
     var copyCount = 0
-    /// The logical time of a copy that continues former data; 0 for the newest one.
+    /// The logical time of a copy that continues former data; 0 for the newest time.
     var copyTime: Int64 = 0
     /// Why the applier cannot go on; empty if it can.
     var failure = ""
 
-    /// A random number by which a source names this standby as its successor. It serves for one switch.
+    /// A random number by which a source names this standby as its successor. The number serves for one switch.
     var identity: UInt64 = 0
     /// After a yield, the identity of the standby that may lead.
     var successor: UInt64 = 0
     /// Set while the last record of the source lets this standby lead: the id of the archive that it will follow.
     var offer: UInt64 = 0
-    /// Whether a shard has lost changes after the yield, so that the successor may have others.
+    /// Whether a shard has lost changes after the yield, so that the successor may have other data.
     var needsCopy = false
     /// The own logical time at which this side has begun to lead, or else to be a standby by a copy.
     var leadTime: Int64 = 0

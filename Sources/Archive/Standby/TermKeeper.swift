@@ -44,9 +44,9 @@ final class TermKeeper {
         return store
     }
 
-    /// Reads the archive of the source, and those that the terms name.
+    /// Reads the archive of the source, and the archives that the terms name.
     ///
-    /// - Returns: also why the others cannot be read.
+    /// - Returns: also why other archives cannot be read.
     func survey(from source: String, _ progress: StandbyProgress) -> (
         leaderships: [String: Leadership], errors: [String: String]
     ) {
@@ -97,7 +97,7 @@ final class TermKeeper {
     func successor(of source: Leadership) -> Term? { leader(behind: source) == nil ? nil : source.successor }
 
     /// Returns a term for a side that leads without one: version 1.3 has begun its lead, or it has lost its record, or
-    /// the record is that of another side.
+    /// the record belongs to another side.
     func inheritedClaim(after progress: StandbyProgress) throws -> Term? {
         if let claim = try own.ownClaim() { return claim }
         // Only after a switch to this very archive does the record prove that the former source has ended its writes.
@@ -124,7 +124,7 @@ final class TermKeeper {
         written = (term.id, archiveID, now)
     }
 
-    /// Lets a leader tell the other sides of its term, and learn of later ones.
+    /// Lets a leader tell the other sides of its term, and learn of later terms.
     ///
     /// - Parameter insists: whether it waits again for a store that hangs, and has not got the term.
     /// - Returns: why some sides cannot be told, by the URLs of their archives.
@@ -168,7 +168,7 @@ final class TermKeeper {
         return nil
     }
 
-    /// A standby of new nodes continues the archive of the lost ones, if that names another leader and no longer grows.
+    /// A standby of new nodes continues the archive of the lost nodes, if it names another leader and no longer grows.
     private func adoptArchive(interval: Int64) throws {
         guard node.archiver.status?.failure?.hasPrefix(ArchiveStatus.foreignOwner) == true,
             let archive = try own.archive()

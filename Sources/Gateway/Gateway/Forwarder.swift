@@ -24,7 +24,7 @@ protocol GatewayJob: AnyObject {
     func stopWaiting(error: String?)
     /// Whether its requests only prepare the command, which has not begun.
     var isPreparing: Bool { get }
-    /// Whether it runs a script that makes progress. One server would complete that without its client.
+    /// Whether the job runs a script that makes progress. One server would complete that script without its client.
     var isWorking: Bool { get }
     /// Writes the replies of the first commands that are done, because the job ends early.
     func writeFinishedReplies(_ client: Forwarder, _ reply: ReplyBuffer)

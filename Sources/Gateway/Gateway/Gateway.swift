@@ -62,7 +62,7 @@ package final class Gateway {
     private var recovery: NodeJob<RecoveryJob>?
     private var confirmation: NodeJob<ConfirmationJob>?
     private var sharedSubscriptions: NodeJob<SharedSubscriptions>?
-    /// The streams that end at the next tick, and those that end at the one after it.
+    /// The streams that end at the next tick, and the streams that end a tick later.
     private var closing: (next: [LinkStream], later: [LinkStream]) = ([], [])
     private var spareBatches: [Batch] = []
     /// Whether a link has opened or the members have changed, so that feeds may be missing somewhere.

@@ -33,7 +33,7 @@ package struct ArchivedTimeline: Sendable {
         package var segments: [Segment]
     }
 
-    /// Two readings of the same two clocks differ by up to so much. It is less than half a step of the logical clock.
+    /// Two readings of the same two clocks differ by at most this much, which is less than half a step of the logical clock.
     private static let jitterMilliseconds: Int64 = 2
 
     package let id: TimelineID

@@ -30,7 +30,7 @@ package struct Catalog: Sendable {
     }
 
     package let timelines: [TimelineID: ArchivedTimeline]
-    /// A cut needs only these.
+    /// A cut needs only these slots.
     let slots: SlotSet
     package let ownership: Ownership
     private(set) var coverages: [Coverage] = []

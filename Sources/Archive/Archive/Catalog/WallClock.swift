@@ -27,7 +27,7 @@ package struct WallClock: Sendable {
         case one(Int64)
         /// The clocks have shown the time at each of these moments.
         case repeated([Int64])
-        /// The clocks have never shown the time. Without their steps, they would have at these moments, if at any.
+        /// The clocks have never shown the time. If they had made no steps, they would have shown it at these moments.
         case skipped([Int64])
     }
 

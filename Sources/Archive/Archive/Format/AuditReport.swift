@@ -16,7 +16,7 @@ package struct AuditReport: Equatable, Sendable {
     package var holders: [TimelineID] = []
     /// The recent timelines whose end cannot be rebuilt. Their primaries take a new base.
     package var broken: [TimelineID] = []
-    /// The newest ones, the oldest first.
+    /// The newest gaps, in ascending order.
     package var gaps: [Range<Int64>] = []
     package var ages = ObservedAges()
     /// Nil until the first audit has ended.

@@ -6,12 +6,12 @@ internal import ApusProtocol
 
 package struct ObservedAges: Equatable, Sendable {
     private struct Checkpoint: Equatable {
-        /// It could be restored when its age was 0.
+        /// The logical time that could be restored when this checkpoint was new.
         let time: Int64
         var ageMilliseconds: Int64
     }
 
-    /// The archive outlasts its retention by up to this fraction of it.
+    /// The archive keeps objects longer than its retention by up to the retention divided by this number.
     private static let checkpointsPerRetention = 32
 
     /// The oldest first.

@@ -11,7 +11,7 @@ internal import ApusProtocol
 package enum Beginning: Equatable, Sendable {
     /// A restart or a promotion has found the data of this position.
     case continues(DataPosition)
-    /// The data are those of this position, with changes that no log has.
+    /// The data continue this position, but have changes that no log has.
     case changedOutsideLog(after: DataPosition)
     /// The node has started without keys.
     case empty
@@ -35,8 +35,8 @@ package struct Provenance: Equatable, Sendable {
     /// Nil outside a cluster.
     package var shard: ShardID?
     package var beginning: Beginning
-    /// They explain each slot that the note owns, and that the note before has not owned. A slot that is `kept` may
-    /// have a second event: the one by which the shard has got it, in case a crash has prevented its note.
+    /// The events explain each slot that the note owns, and that the note before has not owned. A slot that is `kept` may
+    /// have a second event: the event by which the shard has got it, in case a crash has prevented its note.
     package var events: [SlotEvent]
 
     package init(shard: ShardID?, beginning: Beginning, events: [SlotEvent] = []) {

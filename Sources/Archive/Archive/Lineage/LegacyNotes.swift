@@ -25,7 +25,7 @@ struct LegacyNotes {
     private var knownShards: Set<ShardID> = []
     private var hasMadeUpShard = false
 
-    /// - Parameter notes: those of each timeline, in the order of their serials.
+    /// - Parameter notes: the notes of each timeline, in the order of their serials.
     init(_ notes: [TimelineID: [Note]]) {
         self.notes = notes
         // Timelines that follow each other are one shard. It has the first id that any of them has recorded.
@@ -143,7 +143,7 @@ struct LegacyNotes {
         }
     }
 
-    /// The timeline and the known ones before it, the oldest last.
+    /// Returns the timeline and its known forerunners, the oldest last.
     private func line(of id: TimelineID, by link: KeyPath<TimelineOrigin, TimelineID>) -> [TimelineID] {
         Array(
             sequence(first: id) { notes[$0]?.first?.origin[keyPath: link] }.prefix(notes.count).prefix {

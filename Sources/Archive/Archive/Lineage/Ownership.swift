@@ -1,6 +1,6 @@
 // Says where the data of each slot come from, by what the writers have recorded in their notes.
 //
-// The extraction, the recovery and the audit ask it through their `Catalog`, and the feed has one of its own.
+// The extraction, the recovery and the audit ask this type through their `Catalog`; the feed has its own.
 // A *family* is a timeline without a parent and all that continue it. The oldest timeline names the family.
 
 package import ApusCluster
@@ -49,7 +49,7 @@ package struct Ownership: Sendable {
     private(set) var formerSlots: [ShardID?: SlotSet] = [:]
     /// For each shard, its last note in each timeline.
     private(set) var lastNotes: [ShardID?: [TimelineID: Note]] = [:]
-    /// As their writers have made them.
+    /// The notes of each timeline, as their writers have made them.
     private var written: [TimelineID: [Note]] = [:]
 
     package init(_ notes: [TimelineID: [Note]] = [:], _ takeovers: Takeovers = Takeovers()) {
@@ -146,7 +146,7 @@ package struct Ownership: Sendable {
         assert(holders.values.reduce(0) { $0 + $1.slots.count } <= slotCount, "each slot has one holder")
     }
 
-    /// Chooses between the two events of a slot that the shard has kept. The second counts unless an earlier note has it.
+    /// Chooses between the two events of a kept slot. The second event counts unless an earlier note has it.
     private func withOneCause(_ note: Note, _ holders: Holders) -> Note {
         guard var provenance = note.provenance, case var kept = provenance.slots(where: { $0 == .kept }), !kept.isEmpty
         else { return note }
@@ -195,7 +195,7 @@ package struct Ownership: Sendable {
         }
     }
 
-    /// Returns why the data of a timeline are not those of another family; nil if missing notes may still join the two.
+    /// Returns why the data of a timeline differ from the data of another family; nil if missing notes may still join the two.
     ///
     /// - Parameter last: the note with which that family has last got slots.
     private func parting(of gain: Gain, from former: TimelineID, _ last: Note) -> Beginning? {

@@ -10,7 +10,7 @@ struct AWSProfile {
     }
 
     private let name: String
-    /// The file that the user has given to Apus, or empty. If there is one, no other place has credentials.
+    /// The file that the user has given to Apus, or empty. With such a file, no other place is searched.
     private let ownFile: String
     private let credentials: [String: String]?
     private let configuration: [String: String]?
@@ -50,7 +50,7 @@ struct AWSProfile {
         return try (variable ?? services["\(service).endpoint_url"] ?? self["endpoint_url"]).map { try Endpoint($0) }
     }
 
-    /// An unsupported source is refused and not skipped, because the next one may have another identity.
+    /// An unsupported source is refused and not skipped, because the next source may have another identity.
     func source() throws -> Source {
         let place = ownFile.isEmpty ? "The AWS profile `\(name)`" : ownFile
         func variable(_ name: String) -> String? { ownFile.isEmpty ? environment(name) : nil }

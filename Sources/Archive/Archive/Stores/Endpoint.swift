@@ -11,7 +11,7 @@ struct Endpoint: CustomStringConvertible, Hashable {
     ]
 
     let scheme: String
-    /// Includes the port, unless it is that of the scheme.
+    /// Includes the port, unless it is the default port of the scheme.
     private(set) var host: String
     /// Is encoded, and does not end with a slash.
     private(set) var path = ""

@@ -100,7 +100,7 @@ struct FolderStore: ObjectStore {
         }
     }
 
-    /// The time of the new file is that of the file server, whose clock may differ from that of this node.
+    /// The time of the new file comes from the file server, whose clock may differ from the clock of this node.
     private func removeStaleFiles(beside newFile: String) {
         guard let now = Files.modificationTime(newFile) else { return }
         let literalRoot = root.map { "*?[\\".contains($0) ? "\\\($0)" : "\($0)" }.joined()

@@ -7,7 +7,7 @@ internal import CApusOpenSSL
 struct HTTPRequest {
     let method: String
     let endpoint: Endpoint
-    /// Follows the path of the endpoint and a slash. It is not encoded yet.
+    /// The part of the URL after the path of the endpoint and a slash. It is not encoded yet.
     var path = ""
     var query: [String: String] = [:]
     /// The names are in lower case.

@@ -8,7 +8,7 @@ struct ProfileFile {
     /// `s3.endpoint_url`. Empty values are left out.
     private(set) var sections: [String: [String: String]] = [:]
 
-    /// These belong together, so a later set replaces all parts of an earlier one.
+    /// These settings belong together, so a later set of credentials replaces all parts of an earlier set.
     private static let credentialKeys = [
         "aws_access_key_id", "aws_secret_access_key", "aws_session_token", "aws_security_token",
     ]

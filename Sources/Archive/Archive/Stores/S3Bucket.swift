@@ -7,12 +7,12 @@ internal import Synchronization
 /// Thread: any, and several at once.
 struct S3Bucket: Sendable {
     private struct Corrections: Equatable {
-        /// Nil until the store has shown it.
+        /// Nil until a response of the store has shown whether the fallback is needed.
         var usesFallback: Bool?
         var clockMilliseconds: Int64 = 0
     }
 
-    /// They outlast a store, which a node opens again each minute.
+    /// The corrections outlast a store object, which a node creates again each minute.
     private static let known = Mutex<[Endpoint: Corrections]>([:])
     /// The words with which stores refuse a bucket in the path.
     private static let pathRefusals = ["pathstyle", "secondleveldomain", "virtualhost"]

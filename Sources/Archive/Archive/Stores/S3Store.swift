@@ -96,7 +96,7 @@ struct S3Store: ObjectStore {
         return (names.map { String(decoding: $0, as: UTF8.self) }, isTruncated ? next : nil)
     }
 
-    /// Only NoSuchKey proves it, and a list decides other cases. MinIO answers 404 for an object whose KMS key is gone.
+    /// Only NoSuchKey proves a miss, and a list decides other cases. MinIO answers 404 for an object whose KMS key is gone.
     /// Ceph denies access to a missing object if the right to list is bound to a prefix.
     private func isMissing(_ name: String, _ response: HTTPResponse) -> Bool {
         if response.status == 404, response.code == "NoSuchKey" { return true }

@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// Thread: any, and several at once.
 struct WebIdentity: Hashable {
-    /// The times are those of `Clock.bootMilliseconds`, so a wrong wall clock does not matter.
+    /// The times come from `Clock.bootMilliseconds`, so a wrong wall clock does not matter.
     private struct Lease {
         let keys: S3Credentials
         let expiry: Int64
@@ -25,7 +25,7 @@ struct WebIdentity: Hashable {
         let now = Clock.bootMilliseconds()
         let former = Self.leases.withLock { leases -> Lease? in
             guard let lease = leases[self], now < lease.expiry else { return nil }
-            // One thread renews, and the others go on.
+            // One thread renews the keys, and the other threads go on with the present keys.
             if now >= lease.renewal { leases[self]?.renewal = now + max(1000, (lease.expiry - now) / 8) }
             return lease
         }

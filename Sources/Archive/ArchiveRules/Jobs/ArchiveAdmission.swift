@@ -14,7 +14,7 @@ package struct ArchiveAdmission: Sendable {
     package struct Result: Sendable {
         let request: ArchiveAdmission
         let archive: Archive
-        /// The store and the encryption key. With another one, the past of the node does not count.
+        /// The store and the encryption key. If either changes, the past of the node does not count.
         let place: String
         var takeovers: Takeovers
         /// Whether the archive may lack what this node has uploaded before.

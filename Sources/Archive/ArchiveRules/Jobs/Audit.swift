@@ -32,12 +32,12 @@ package struct Audit: Sendable {
     let settings: ArchiveSettings
     /// The logical time.
     let time: Int64
-    /// The node audits unless another one has done so after this time; nil if it must not audit yet.
+    /// The node audits unless another node has done so after this time; nil if it must not audit yet.
     let staleTime: Int64?
     /// The report that this node has seen last, and for how many milliseconds it has had it.
     let last: (report: AuditReport, age: Int64)?
     let cache: Cache?
-    /// Those that a survey has found.
+    /// The gaps that a survey has found.
     let gaps: [Range<Int64>]
     let surveyFailure: String?
 

@@ -7,11 +7,11 @@ internal import ApusProtocol
 struct ClientActivity: Sendable {
     private static let deletions: Set = ["DEL", "UNLINK", "HDEL", "SREM"]
 
-    /// The logical times just after the last of each; 0 for none.
+    /// The logical times just after the last change and the last deletion; 0 for none.
     private(set) var changeEnd: Int64 = 0
     private var deletionEnd: Int64 = 0
 
-    /// The log has an expiry as a deletion. Keys expire on both copies of the data, so deletions count if only one has any.
+    /// The log has an expiry as a deletion. Keys expire on both copies of the data, so deletions count if only one copy has any.
     func end(beside other: ClientActivity) -> Int64 { max(changeEnd, other.deletionEnd == 0 ? deletionEnd : 0) }
 
     /// - Parameter bytes: empty if the piece of the log is lost.
@@ -25,7 +25,7 @@ struct ClientActivity: Sendable {
             case .change(let change) where Self.deletions.contains(change.words[0].text.uppercased()):
                 deletionEnd = max(deletionEnd, time)
             case .change: changeEnd = max(changeEnd, time)
-            // A primary without clients logs these, too.
+            // A primary without clients logs these entries, too.
             case .record, .control: break
             }
         }

@@ -10,7 +10,7 @@ package protocol ArchiveSite {
     var hasConsent: Bool { get }
     /// The logical time from which the consent holds; nil if it holds from the end of the archive.
     var consentedTime: Int64? { get }
-    /// A copy of the spool has another one.
+    /// A copy of the spool has another inode.
     var spoolInode: UInt64 { get }
     /// Whether the node stops, so that long jobs should end.
     var hasEnded: Bool { get }
@@ -37,7 +37,7 @@ package enum StoreJob: Sendable {
         case rejoined
         case uploaded(ObjectName, byteCount: Int)
         case discarded(ObjectName)
-        /// Its file is missing in the spool, or has another size.
+        /// The object's file is missing in the spool, or has another size.
         case lost(ObjectName)
         case audited(Audit.Result)
         case surveyed(StoreSurvey.Result)
@@ -47,7 +47,7 @@ package enum StoreJob: Sendable {
     case admit(ArchiveAdmission)
     case watch(RivalWatch, waiting: [ObjectName], Archive)
     case takeOver(ObjectName, owner: String, Archive)
-    /// The node follows the rightful writer, so it is no copy of it.
+    /// The node follows the rightful writer, so the node is no copy of that writer.
     case rejoin
     case upload(ObjectName, Archive)
     case discard(ObjectName)

@@ -5,7 +5,7 @@ internal import ApusArchive
 package struct StoreSurvey: Sendable {
     package struct Result: Sendable {
         let inventory: Inventory
-        /// Those within the retention.
+        /// The gaps within the retention.
         let gaps: [Range<Int64>]
         var failure: String?
     }
@@ -13,11 +13,11 @@ package struct StoreSurvey: Sendable {
     let archive: Archive
     /// Gaps count within the setting.
     let retentionMilliseconds: Int64
-    /// Only older objects are deleted. It is longer than the setting for a day after that was shortened.
+    /// Only objects older than this are deleted. The time exceeds the setting for a day after the setting was shortened.
     let heldMilliseconds: Int64
     /// The logical time.
     let time: Int64
-    /// That of the new inventory.
+    /// The horizon of the new inventory.
     let horizon: Int64
     let ages: ObservedAges
 

@@ -43,7 +43,7 @@ package struct WriterIdentity {
     func hasUsed(archive id: UInt64) -> Bool { values["archive"] == id.hexText }
     func isOriginal(inode: UInt64) -> Bool { values["inode"] == "\(inode)" && values["is-copy"] == nil }
     func hasWritten(_ token: Token) -> Bool { tokens.contains { $0.stem == token.stem && $0.count >= token.count } }
-    /// Whether the archive has the last token of this node, or the one that a failed upload has left.
+    /// Whether the archive has the last token of this node, or the token that a failed upload has left.
     func isCurrent(_ token: Token) -> Bool { [values["token"], values["former-token"]].contains("\(token)") }
 
     /// Saves a new token, before the archive gets it.

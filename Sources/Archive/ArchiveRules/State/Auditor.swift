@@ -30,7 +30,7 @@ struct Auditor {
 
     init(at now: Int64) { (startedAt, changedAt, auditTime, surveyTime) = (now, now, now, nil) }
 
-    /// An archive without a younger restorable time is failing. It leaves room for an upload, a stand-in, and its readers.
+    /// An archive without a younger restorable time is failing. The limit leaves room for an upload, a stand-in, and its readers.
     static func ageLimit(_ settings: ArchiveSettings) -> Int64 { 2 * settings.intervalMilliseconds + 30_000 }
 
     func isVerified(at now: Int64, _ settings: ArchiveSettings) -> Bool {

@@ -6,7 +6,7 @@ struct UploadQueue {
     private var (log, bases) = ([ObjectName]()[...], [ObjectName]()[...])
 
     var isEmpty: Bool { log.isEmpty && bases.isEmpty }
-    /// 2 stands for more than one.
+    /// The number of waiting bases, where 2 stands for two or more.
     var baseCount: Int { bases.isEmpty ? 0 : bases.first?.time == bases.last?.time ? 1 : 2 }
 
     var waitingLog: [ObjectName] { Array(log) }

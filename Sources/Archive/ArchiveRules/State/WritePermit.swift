@@ -14,7 +14,7 @@ struct WritePermit {
     private static let renewalMilliseconds: Int64 = 60_000
 
     private(set) var admission: ArchiveAdmission.Result?
-    /// Those of the last admission; nil if the next job must be another admission.
+    /// The settings and the name of the last admission; nil if the next job must be another admission.
     private var terms: (settings: ArchiveSettings, name: WriterName)?
     private var renewalTime: Int64
     private var timeline: TimelineID?

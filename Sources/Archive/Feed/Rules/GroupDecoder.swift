@@ -41,7 +41,7 @@ final class GroupDecoder {
     private var placement = Placement.spread
     private var group: LogGroup
 
-    /// - Parameter assumedSettings: those of a log that names none.
+    /// - Parameter assumedSettings: the settings for a log that does not name its own.
     init(at point: LogPoint, database: Int?, _ table: CommandTable, assuming assumedSettings: ReplaySettings) {
         (timeline, self.table) = (point.timeline, table)
         log = LogDecoder(at: point.offset, database: database, assuming: assumedSettings)

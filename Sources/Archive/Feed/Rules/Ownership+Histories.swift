@@ -11,7 +11,7 @@ extension Ownership {
 
     // MARK: The history of a shard
 
-    /// Returns the history that counts for the shard of a timeline: that of its primary with the best claim.
+    /// Returns the history that counts for the shard of a timeline: the history of its primary with the best claim.
     ///
     /// Only the epochs can choose between branches, because a deposed primary does not know that it has lost.
     func history(through timeline: TimelineID) -> ShardHistory {

@@ -11,7 +11,7 @@ struct ShardHistory {
 
     /// The oldest first.
     let timelines: [TimelineID]
-    /// It includes the branches that were taken back.
+    /// The family includes the branches that were taken back.
     let family: Set<TimelineID>
     /// A takeover has fenced the last timeline then.
     let endTime: Int64

@@ -34,7 +34,7 @@ final class ShardLog {
     /// The objects that were listed, and not read yet.
     private var listed: Set<ObjectName> = []
     private var lastMark: Mark?
-    /// The wall clock minus the logical one, in the last object.
+    /// The wall clock minus the logical clock, in the last object.
     private var lastSkew: Int64?
     private var confirmedOffset = Int64.max
     /// For each decision among the ticks, when its home has forgotten it.
@@ -104,7 +104,7 @@ final class ShardLog {
     var hasHole: Bool { !listed.isEmpty && readTime < history.endTime && nextObjects().isEmpty }
 
     /// - Parameter content: nil for an object without bytes.
-    /// - Returns: the notes in it.
+    /// - Returns: the notes in the object.
     func read(_ name: ObjectName, _ content: Bytes?) throws -> [Note] {
         guard listed.remove(name) != nil, name.timeline == timeline, case .log(let range, _, let wallTime) = name.kind
         else { return [] }
@@ -204,7 +204,7 @@ final class ShardLog {
     func takeTicks(through time: Int64) -> ArraySlice<Tick> {
         let taken = ticks.prefix { $0.time <= time }
         ticks = ticks.count == taken.count ? [] : ticks.dropFirst(taken.count)
-        // A slice keeps the elements before it.
+        // A slice keeps the earlier elements of its array in memory.
         if ticks.startIndex > ticks.count { ticks = Array(ticks)[...] }
         for tick in taken { for group in tick.groups { if let id = group.decision { forgetTimes[id] = nil } } }
         (position.next, position.database) =

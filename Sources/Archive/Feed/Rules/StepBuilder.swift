@@ -66,7 +66,7 @@ struct StepBuilder {
         return end > time ? try readiness(through: end) : .ready(end: time)
     }
 
-    /// The changes of a key at the source of its move come before those at the target, whatever their times.
+    /// The changes of a key at the source of its move come before its changes at the target, whatever their times.
     private func lastChange(of keys: Set<KeyName>, after time: Int64) throws -> Int64 {
         var end = time
         for log in logs {

@@ -16,7 +16,7 @@ struct StepOrder {
         let log: ShardLog
     }
 
-    /// A group. That of a decision comes with those of the participants.
+    /// A group. The group of a decision comes with the groups of the participants.
     struct Unit {
         var own: Part
         var others: [Part] = []
@@ -37,7 +37,7 @@ struct StepOrder {
         let rank: UInt64
     }
 
-    // These describe the units that have no place yet.
+    // These counts describe the units that have no place yet.
     private var intentCounts: [TransactionID: Int] = [:]
     private var decisions: Set<TransactionID> = []
     private var touchCounts: [KeyName: [Touch: Int]] = [:]

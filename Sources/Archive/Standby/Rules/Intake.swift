@@ -34,7 +34,7 @@ struct Intake {
         case rollBack(time: Int64)
     }
 
-    /// A standby repeats a rollback of so long by itself. After a longer one, its data may be the only copy.
+    /// A standby follows a rollback of up to this length by itself. After a longer rollback, its data may be the only copy.
     static let rollbackMilliseconds: Int64 = 10_000
     /// While nothing changes, the records are written so often, so that all nodes know the lag.
     private static let heartbeatMilliseconds: Int64 = 1000

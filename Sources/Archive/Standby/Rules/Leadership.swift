@@ -14,7 +14,7 @@ struct Leadership: Equatable, Sendable {
 
     /// Nil if there is no archive yet.
     let archiveID: UInt64?
-    /// The highest first. They reach down to the greatest claims.
+    /// The entries with the highest terms come first. The list reaches down to the greatest claims.
     let entries: [Entry]
 
     init(archiveID: UInt64? = nil, _ entries: [Entry] = []) {

@@ -82,7 +82,7 @@ struct StandbyBatch {
         (next.progress.cursor, next.progress.wallTime) = (step.cursor, wallTime)
     }
 
-    /// A source that follows another side has older data than its log suggests, and a superseded one gets no later ones.
+    /// A source that follows another side has older data than its log suggests, and a superseded source gets no later data.
     private mutating func noteUpstream(_ record: StandbyRecord, _ source: StandbyProgress, at wallTime: Int64) {
         let cause = [source.failure, record.fault, source.upstream?.failure ?? ""].first { !$0.isEmpty }
         next.progress.upstream =

@@ -6,7 +6,7 @@ internal import ApusFeed
 struct StandbyState: Equatable {
     enum Duty: Equatable {
         case rest
-        /// Removes all keys, and copies those of the source.
+        /// Removes all keys, and copies the keys of the source.
         case copy
         /// Takes writes again, because the own archive says that this side leads.
         case resume(Term)
@@ -52,9 +52,9 @@ struct StandbyState: Equatable {
     }
 
     /// - Parameters:
-    ///   - identity: a standby keeps the one that it has, because its source may have yielded to it.
+    ///   - identity: a standby keeps the identity that it has, because its source may have yielded to it.
     ///   - now: the own logical time.
-    ///   - note: nil to keep the present one.
+    ///   - note: nil to keep the present note.
     mutating func beginCopy(from url: String, at time: Int64, identity: UInt64, now: Int64, note: Term?) {
         let former = exchange(&progress, with: StandbyProgress())
         // A promotion that needs a copy has failed, and its claim with it.
@@ -94,7 +94,7 @@ struct StandbyState: Equatable {
     /// Ends the batches. The side takes writes when that is durable.
     ///
     /// - Parameter identity: a source that has yielded meanwhile must not follow a standby that lacks its last changes.
-    ///   So only a switch keeps the present one.
+    ///   So only a switch keeps the present identity.
     mutating func beginLead(_ term: Term, identity: UInt64?) {
         assert(term.isClaim)
         (role, progress.term, progress.chores, progress.upstream) = (.promoting, term, [], nil)
@@ -114,7 +114,7 @@ struct StandbyState: Equatable {
         progress.failure = "Another side was promoted later, and leads."
     }
 
-    /// The moment that a copy without an order has: that of the present data, if there are any.
+    /// The moment that a copy without an order has: the moment of the present data, if there are any.
     func copyTime(within limit: ApplyLimit) -> CopyTime {
         let time = role == .copying ? progress.copyTime : progress.cursor?.time ?? 0
         return time == 0 || takesWrites ? .newest(limit) : .notAfter(time)
@@ -126,7 +126,7 @@ struct StandbyState: Equatable {
     mutating func noteCommit() { (serial, isAligned, fault) = (serial + 1, true, "") }
 
     /// - Parameters:
-    ///   - refusesWrites: whether the node of the applier does.
+    ///   - refusesWrites: whether the applier's node refuses writes.
     ///   - ownClaim: see `Leadership`. Only a side without records needs it.
     ///   - isAdmitted: whether the own archive takes the uploads of this side.
     func duty(refusesWrites: Bool, ownClaim: Term? = nil, isAdmitted: Bool = false) -> Duty {

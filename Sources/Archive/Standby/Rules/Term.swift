@@ -13,7 +13,7 @@ struct Term: Equatable, Sendable {
         case following
         case switchover
         case promotion
-        /// A side has left its group, and leads a new one.
+        /// A side has left its group, and leads a new group.
         case detachment
     }
 
@@ -42,7 +42,7 @@ struct Term: Equatable, Sendable {
 
     var isClaim: Bool { cause != .following }
 
-    /// The order of the names is that of the numbers.
+    /// Names sort in the order of the numbers of their terms.
     var name: String {
         let digits = String(number)
         return "terms/\(String(repeating: "0", count: max(0, 15 - digits.count)))\(digits)-\(id.hexText)"

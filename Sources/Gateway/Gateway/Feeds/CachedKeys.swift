@@ -1,4 +1,4 @@
-// The keys that a tracking client has read. With them, the entry node names the keys of a lost owner, because some
+// The keys that a tracking client has read. With this list, the entry node names the keys of a lost owner, because some
 // clients ignore a null list.
 
 /// Thread: the worker's.

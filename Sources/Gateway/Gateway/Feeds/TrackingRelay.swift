@@ -13,7 +13,7 @@ internal import ApusTransactions
 final class TrackingRelay {
     /// A job that takes longer lets the invalidations pass, and they are repeated after its replies.
     private static let holdMilliseconds: Int64 = 100
-    /// More invalidations pass at once. They are not kept, so they count as lost after the replies.
+    /// Invalidations beyond this limit pass at once. They are not kept, so they count as lost after the replies.
     private static let heldByteLimit = 16 << 20
     private static let retryMilliseconds: Int64 = 100
     /// While a shard cannot report its changes to a client with BCAST, the cache is emptied so often.

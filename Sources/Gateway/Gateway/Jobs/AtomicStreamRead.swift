@@ -50,7 +50,7 @@ struct AtomicStreamRead {
 
     mutating func noteEntries() { due = .reads }
 
-    /// - Parameter words: those of the command, in which it replaces `$`.
+    /// - Parameter words: the words of the command, in which this function replaces `$`.
     mutating func advance(_ words: inout [[UInt8]], _ client: Forwarder) -> Outcome? {
         assert(isDue)
         if job == nil {

@@ -83,7 +83,7 @@ final class Batch: GatewayJob {
     /// All parts before this one were sent.
     private var nextPart = 0
     private var inFlight = InFlight()
-    /// The parts that may leave together, and the first one that must wait for their replies. A redirect makes a remote
+    /// The parts that may leave together, and the first part that must wait for their replies. A redirect makes a remote
     /// session drop all later requests, so a long pipeline would cost the square of its length in a slot that is open.
     private var window = (count: Int.max, end: Int.max)
 
@@ -206,7 +206,7 @@ final class Batch: GatewayJob {
 
     private func openWindow(count: Int) { window = (min(count, plan.parts.count), nextPart + count) }
 
-    /// Ends the sending of single parts if the node that has answered the last one owns the whole database.
+    /// Ends the sending of single parts if the node that has answered the last part owns the whole database.
     private func resume(after stream: LinkStream, _ gateway: Gateway) {
         let present = gateway.topology
         guard plan.leavesWhole, nextPart < plan.parts.count, present.placement == plan.placement,

@@ -58,7 +58,7 @@ struct BatchPlan {
     /// Whether the selected database is a cache, and no MULTI of the batch leaves it.
     var isCache = false
     var placement = Placement.spread
-    /// Whether that is a single-shard database, so that no command waits for an earlier one.
+    /// Whether the selected database is a single-shard database, so that no command waits for an earlier command.
     var leavesWhole = false
     /// The MULTIs of a pipeline, by the indices of their operations.
     private(set) var transactions: [Int: QueuedTransaction] = [:]

@@ -16,7 +16,7 @@ final class Broadcast: GatewayJob {
         case reachableShards
         /// The members that answer within a moment.
         case members
-        /// The same, without the replicas that are known to stall. They can fetch the result later.
+        /// Like `members`, but without the replicas that are known to stall, which can fetch the result later.
         case responsiveMembers
         case myself
     }

@@ -16,7 +16,7 @@ enum GatewayError {
     case unknownOutcome(reason: String)
     /// The error of an owner.
     case passed(String)
-    /// The error that a command has replied there. It may quote a key that is not UTF-8.
+    /// The error that a command has replied on the other node. It may quote a key that is not UTF-8.
     case replied([UInt8])
 
     init(reply: Bytes) { self = .replied(reply.headLine.array) }

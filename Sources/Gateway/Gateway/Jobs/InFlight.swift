@@ -23,7 +23,7 @@ struct InFlight {
         return !isRead(part.slot) && (part.keys.count <= 1 || !plan.slots(of: part).contains(where: isRead))
     }
 
-    /// - Parameter keys: those of the plan. The whole plan would be copied for the call.
+    /// - Parameter keys: the keys of the plan. Passing the whole plan would copy it.
     @inline(__always)
     mutating func add(_ part: BatchPlan.Part, isBarrier: Bool, keys: [BatchPlan.Key], lane: Int) {
         if count == 0 {

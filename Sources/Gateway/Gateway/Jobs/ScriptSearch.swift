@@ -100,7 +100,7 @@ struct MissingScripts {
         return missing.isEmpty ? [] : missing.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    /// Returns whether a search is due. It stays due even if another worker stores the scripts meanwhile.
+    /// Returns whether a search is due. The search stays due even if another worker stores the scripts meanwhile.
     @inline(__always)
     mutating func check(_ command: Command, _ arguments: Arguments, of client: Forwarder) -> Bool {
         switch state {
@@ -121,7 +121,7 @@ struct MissingScripts {
         return ScriptSearch(digests, client.gateway)
     }
 
-    /// Notes that the executor has answered requests. It does not count those that it has refused.
+    /// Notes that the executor has answered requests. It does not count the requests that it has refused.
     mutating func noteAnswers() { if case .searched = state { state = .unchecked } }
 }
 

@@ -53,7 +53,7 @@ struct ShardPipeline {
 
     private mutating func add(_ request: ParsedRequest) -> Bool {
         let (command, arguments) = (request.command, request.arguments)
-        // The entry node answers a command without data faster, unless it has to wait for earlier ones.
+        // The entry node answers a command without data faster, unless it has to wait for earlier commands.
         guard fits(command), batch != nil || command.routing.needsOwner, !mayBlock(command, arguments) else {
             return false
         }

@@ -28,7 +28,7 @@ package struct ClientProfile: Equatable {
     /// The id of the client on the entry node; 0 if that has version 1.1.
     package var clientID: Int64 = 0
     package var usesTLS = false
-    /// See `Session.isApplier`. It needs `ClusterFeature.standby`.
+    /// See `Session.isApplier`. This field needs `ClusterFeature.standby`.
     package var isApplier = false
 
     package init(peer: SocketAddress, local: SocketAddress) {

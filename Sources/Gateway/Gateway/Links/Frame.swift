@@ -45,7 +45,7 @@ struct Frame {
         case lostTarget
         /// The sender's `LogicalClock`, in 8 bytes. It comes before other frames when that is used and has changed.
         case time
-        /// The digests of a `ScriptSearch`, on a stream without a remote session. It needs `ClusterFeature.scriptSearch`.
+        /// The digests of a `ScriptSearch`, on a stream without a remote session. This frame needs `ClusterFeature.scriptSearch`.
         case findScripts
     }
 

@@ -25,7 +25,7 @@ struct Redirect: Equatable {
         case refused
         /// The node lacks the script of EVALSHA. `text` is the error.
         case missingScript
-        /// A script was undone, and must run across shards. The watches stay. It needs `ClusterFeature.scriptsAcrossShards`.
+        /// A script was undone, and must run across shards. The watches stay. This notice needs `ClusterFeature.scriptsAcrossShards`.
         case otherShards
     }
 

@@ -9,7 +9,7 @@ struct RoundTripMeter {
     private var shortestNanoseconds = Int64.max
     private var averageNanoseconds: Int64 = 0
 
-    /// It is 0 before the first pong.
+    /// The shortest round trip; 0 before the first pong.
     var shortestMicroseconds: Int64 { shortestNanoseconds == .max ? 0 : shortestNanoseconds / 1000 }
     var isFast: Bool { shortestNanoseconds < Self.fastNanoseconds }
     /// Whether a ping waits longer for busy workers than for the network.

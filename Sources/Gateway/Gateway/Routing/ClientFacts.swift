@@ -17,7 +17,7 @@ struct ClientFacts: PlanningFacts {
         shard = ShardAccess(client.gateway.executor)
     }
 
-    /// That of the executor, which relies on the plan `here`. The gateway may adopt it a moment later.
+    /// The executor's map, because the executor relies on the plan `here`. The gateway may adopt the map a moment later.
     var map: SlotMap { shard.slotMap ?? client.gateway.topology.map }
     var hasSeveralShards: Bool { client.gateway.topology.shards.count > 1 }
     var database: Int { client.session.database }

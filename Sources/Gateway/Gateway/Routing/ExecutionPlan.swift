@@ -13,7 +13,7 @@ internal import ApusTransactions
 protocol PlanningFacts {
     var map: SlotMap { get }
     var hasSeveralShards: Bool { get }
-    /// The selected one. In a MULTI, that is the one before it.
+    /// The selected database. In a MULTI, this is the database that was selected before the MULTI.
     var database: Int { get }
     var databaseCount: Int { get }
     /// Whether commands keep their order only on each key, as in a cache and with `gateway-consistency per-key`.
@@ -27,20 +27,20 @@ protocol PlanningFacts {
 
     /// Whether the client's own session may run a command on keys that the entry node serves.
     func mayUseOwnKeys(for command: Command) -> Bool
-    /// Whether a script has lately needed other shards than that of its declared keys.
+    /// Whether a script has lately needed other shards than the shard of its declared keys.
     func hasCrossedShards(_ command: Command, _ arguments: Arguments) -> Bool
 }
 
 enum ExecutionPlan: Equatable {
-    /// The executor of the entry node runs it, as for any client.
+    /// The executor of the entry node runs the request, as for any client.
     case here
-    /// One shard runs it whole.
+    /// One shard runs the whole request.
     case forward
     /// Each shard runs it for its own keys.
     case split
-    /// It reads or takes from the keys that are ready, and may wait for them.
+    /// The request reads or takes from the keys that are ready, and may wait for them.
     case poll
-    /// It moves an element between shards, in a transaction that begins only when the source exists.
+    /// The request moves an element between shards, in a transaction that begins only when the source exists.
     case moveElement
     /// A MULTI that only reads. All shards are asked at once, and the ages of the keys show whether that counts.
     case readRound

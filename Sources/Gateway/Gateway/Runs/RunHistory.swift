@@ -9,7 +9,7 @@ struct RunHistory {
     /// A run that applies fewer commands has cost more than it has saved.
     private static let profitableCommandCount = 8
 
-    /// Conflicts grow with the square of the length, so the length follows them.
+    /// Conflicts grow with the square of a run's length, so this limit adapts to the conflicts.
     private(set) var commandLimit = Self.greatestCommandCount
     /// No run takes a command of the client with a lower number.
     private(set) var firstCommandNumber: Int64 = 0
@@ -26,7 +26,7 @@ struct RunHistory {
 
     /// - Parameters:
     ///   - ends: the end of each request of the run in the client's input.
-    ///   - commandNumber: that of the first command that the run has not answered.
+    ///   - commandNumber: the number of the first command that the run has not answered.
     mutating func note(_ outcome: RunAttempt.Outcome, of ends: [Int], commandNumber: Int64) {
         let count = outcome.commandCount
         answeredByteCount = count > 0 ? ends[count - 1] : 0

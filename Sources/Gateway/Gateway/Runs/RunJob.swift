@@ -1,7 +1,7 @@
 // Sends the next commands of a pipeline to their shards as one transaction (docs/internals/pipelines.md).
 //
-// The requests stay in the client's input until they have run. So those that a shard has not taken need no other way
-// than any request.
+// The requests stay in the client's input until they have run. So a request that no shard has taken goes the usual
+// way.
 
 internal import ApusCluster
 internal import ApusCommands

@@ -4,7 +4,7 @@ internal import ApusProtocol
 internal import ApusTransactions
 
 final class ConfirmationJob: GatewayJob {
-    /// Its remote sessions end after so long without work, so that unused links can close.
+    /// The job's remote sessions end after this time without work, so that unused links can close.
     private static let idleMilliseconds: Int64 = 1000
 
     private var transport: StreamTransport?

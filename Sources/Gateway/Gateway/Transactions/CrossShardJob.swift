@@ -121,7 +121,7 @@ final class CrossShardJob: GatewayJob {
 }
 
 extension Gateway {
-    /// Returns the sources that the node of a command needs besides it. Also stores a script that the command brings.
+    /// Returns the sources that the node of a command needs besides the command. Also stores a script that the command brings.
     func scripts(for command: Command, _ arguments: Arguments) -> [[UInt8]] {
         switch command.scope {
         case .script(.source): executor.rememberScript(arguments[1])

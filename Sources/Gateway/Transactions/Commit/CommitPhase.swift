@@ -29,7 +29,7 @@ struct CommitPhase {
     private let takesEarlyAnswers: Bool
 
     /// - Parameters:
-    ///   - nodes: those that have voted; nil if there is no client.
+    ///   - nodes: the nodes that have voted; nil if there is no client.
     ///   - takesEarlyAnswers: whether the caller passes `early` on to `EarlyCommits`.
     init(_ decision: CommitDecision, voters nodes: [NodeID]?, takesEarlyAnswers: Bool = false) {
         self.decision = decision

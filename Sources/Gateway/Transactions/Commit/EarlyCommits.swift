@@ -25,7 +25,7 @@ package final class EarlyCommits {
 
     private var open: [TransactionID: (home: NodeID, unconfirmedCount: Int)] = [:]
     private var lanes: [Lane] = []
-    /// When the next round begins, in steady milliseconds; nil if no commit waits for one.
+    /// When the next round begins, in steady milliseconds; nil if no commit waits for a round.
     private var roundTime: Int64?
     private var isRoundNew = false
 

@@ -37,14 +37,14 @@ struct CommitRoles {
     var logsIntents: Bool
     /// Whether the attempt changes nothing, so that it can be given up at any step.
     var isRepeatable = false
-    /// Whether each voter is asked only after the one before it has voted.
+    /// Whether each voter is asked only after the previous voter has voted.
     var asksInTurn = false
 }
 
 /// The end of an attempt that is decided.
 struct Commitment {
     var homeReplies: [UInt8] = []
-    /// Those of each participant; nil if they are lost.
+    /// The replies of each participant; nil if they are lost.
     var participantReplies: [[UInt8]?] = []
     /// The home, and the nodes that have got or will get `commit`.
     var nodes: [NodeID] = []

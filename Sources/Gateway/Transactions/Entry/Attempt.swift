@@ -5,7 +5,7 @@ internal import ApusProtocol
 
 /// One try of a request, with one `TransactionID`. Thread: the worker's.
 protocol Attempt: AnyObject {
-    /// Whether no home has been asked to decide it.
+    /// Whether no home has been asked to decide the attempt.
     var isPreparing: Bool { get }
     /// The time for which it has worked with locks. A conflict loses that time.
     var workMilliseconds: Int64 { get }
@@ -35,11 +35,11 @@ enum AttemptFailure: Error {
     case connecting(reason: String)
     /// This participant has too much to copy, so it may be a better home.
     case tooLarge(NodeID)
-    /// These calls of a script have failed after it had gone on without their replies.
+    /// These calls of a script have failed after the script had gone on without their replies.
     case failedCalls([Int])
     /// A shard has needed this long for a call of a script, and has answered by now.
     case stalled(milliseconds: Int64)
-    /// The `ScriptQueue` has given the script's CPU or memory to older ones.
+    /// The `ScriptQueue` has given the script's CPU or memory to older scripts.
     case lostTurn
     case final(TransactionOutcome)
 

@@ -1,4 +1,4 @@
-// Decides what follows a failed attempt, for every kind of transaction: another one at once, one after a pause, or the end.
+// Decides what follows a failed attempt, for every kind of transaction: a retry at once, a retry after a pause, or the end.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -19,7 +19,7 @@ struct RetryHints {
     var conflictCount = 0
     /// The attempts that have lost their own locks, or whose observed keys have changed.
     var lapseCount = 0
-    /// The attempts that a shard has refused for a while, or that could not reach one.
+    /// The attempts that a shard has refused for a while, or that could not reach a shard.
     var pauseCount = 0
     /// The attempts of a script that have waited too long for a call.
     var stallCount = 0
@@ -101,7 +101,7 @@ struct RetryPolicy {
         case .answer(let answer, _) where changeTrial(after: answer): break
         case .answer(let answer, let node):
             if case .conflict = answer { hints.lostMilliseconds += workMilliseconds }
-            // The first locks must outlast the wait for the last ones, which a long script may have again.
+            // The first locks must outlast the wait for the last locks, which a long script may have again.
             if case .unknown = answer { extendStepTimeout(to: 2 * lockingMilliseconds) }
             if let step = learn(from: answer, of: node, under: map, at: now) {
                 if case .retry = step { context.retryCount += 1 }
@@ -141,7 +141,7 @@ struct RetryPolicy {
         return nil
     }
 
-    /// At least doubles it.
+    /// The timeout grows to at least twice its present length.
     private mutating func extendStepTimeout(to milliseconds: Int64) {
         let wanted = max(2 * hints.stepTimeoutMilliseconds, Int(milliseconds))
         hints.stepTimeoutMilliseconds = min(wanted, 1 << 20, 2 * Int(context.patienceMilliseconds))

@@ -10,7 +10,7 @@ package enum TransactionKind: Equatable, Sendable {
     case declared
     /// The entry node runs the commands, and takes each call to the owner of its keys (docs/internals/scripts.md).
     case interactive
-    /// It would be interactive, but a member of 1.1 lacks that. It runs at the home, on copies of its declared keys.
+    /// A member of 1.1 lacks interactive transactions. So this kind runs at the home, on copies of its declared keys.
     case onCopies
 
     /// - Parameters:
@@ -63,7 +63,7 @@ extension Command {
 }
 
 extension SlotMap {
-    /// Whether a member is too old for a call. It could refuse its part after other shards have run theirs.
+    /// Whether a member is too old for a call. That member could refuse its part after other shards have run theirs.
     package func lacks(_ command: Command, _ arguments: Arguments) -> Bool {
         !supports(.commandsOf13) && command.spansKeysSince13(arguments)
     }

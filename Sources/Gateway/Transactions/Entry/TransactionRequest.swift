@@ -100,7 +100,7 @@ public final class CoordinatorContext {
     /// Called about ten times per second.
     public func tick() { scripts.tick() }
 
-    /// The memory of the Lua states for scripts across shards. It has a budget of its own, and evicts no key.
+    /// The memory of the Lua states for scripts across shards. This memory has a budget of its own, and evicts no key.
     package var luaByteCounts: (running: Int, idle: Int) { (scripts.queue.byteCount, scripts.idleByteCount) }
 
     /// Steps and conflicts may take a second, even if the timeout for a primary is shorter.

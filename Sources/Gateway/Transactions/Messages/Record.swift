@@ -86,7 +86,7 @@ public struct Intent: Sendable {
         effects = attempt.effects
     }
 
-    /// Gives up all commands but those of `work`.
+    /// Gives up all commands but the commands of `work`.
     mutating func shorten(to work: ShardWork, as participant: ParticipantID) {
         (commands, keys, self.participant) = (work.subtransaction.commands, work.keys, participant)
     }

@@ -5,9 +5,9 @@
 internal import ApusProtocol
 
 public enum RunStep: Sendable {
-    /// Prepares the commands up to the first one that cannot run at once. It never waits for a lock.
+    /// Prepares the commands up to the first command that cannot run at once. The step never waits for a lock.
     case prepare(Step.Prepare)
-    /// Drops the commands from `end` on, because another shard has not taken that one.
+    /// Drops the commands from `end` on, because another shard has not taken that command.
     ///
     /// The participant gets another name. So if a crash takes this step back, the decision does not cover the longer intent.
     case shorten(TransactionID, end: Int, as: ParticipantID)
@@ -22,7 +22,7 @@ public struct RunCut: Equatable, Sendable {
         case locked
         /// Others often want one of its keys, which should stay out of runs for a while.
         case contended
-        /// Its slot is moving, it needs too much memory, or a blocked client must be served first.
+        /// The command's slot is moving, the command needs too much memory, or a blocked client must be served first.
         case unfit
     }
 

@@ -10,7 +10,7 @@ public enum Step: Sendable {
     case prepare(Prepare)
     case decide(Decide)
     case commit(Commit)
-    /// Asks whether commits that were answered early are safe. It needs `ClusterFeature.earlyCommits`.
+    /// Asks whether commits that were answered early are safe. This step needs `ClusterFeature.earlyCommits`.
     case confirm([EarlyCommit])
     /// Asks whether an attempt was decided. If not, it never will be.
     case resolve(TransactionID, homeSlot: Int)
@@ -78,7 +78,7 @@ public enum Step: Sendable {
         public let isAsking: Bool
         /// Whether a client waits for the replies. If not, the participant keeps them for a while.
         public let isForClient: Bool
-        /// Whether the answer may be `committedEarly`. It needs `ClusterFeature.earlyCommits`.
+        /// Whether the answer may be `committedEarly`. This flag needs `ClusterFeature.earlyCommits`.
         var mayAnswerEarly = false
     }
 

@@ -29,7 +29,7 @@ public enum StepAnswer: Sendable {
     // Only a `TentativeStep` gets the next three.
     case ran(CallResult)
     case outOfMemory
-    /// It needs `ClusterFeature.databaseLimits`.
+    /// This answer needs `ClusterFeature.databaseLimits`.
     case fullDatabase(Int, limit: Int)
     /// The vote on a run; nil if the shard has taken all its commands.
     case prepared(upTo: RunCut?)

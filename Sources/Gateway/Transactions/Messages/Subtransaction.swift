@@ -151,7 +151,7 @@ extension KeyContent: WireValue {
 
     func write(to writer: inout WireWriter) {
         writer.string(payload)
-        // Version 1.2 refuses the second bit, but `requirePortable` keeps blessed keys from it.
+        // Version 1.2 refuses the second bit, but `requirePortable` keeps blessed keys from that version.
         writer.number((expiry != nil ? 1 : 0) | (isBlessed ? 2 : 0))
         if let expiry { writer.time(expiry) }
     }

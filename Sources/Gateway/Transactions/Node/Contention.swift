@@ -1,4 +1,4 @@
-// Finds the keys for which transactions across shards often wait, as those of a job queue in a spread database do.
+// Finds the keys for which transactions across shards often wait, such as the keys of a job queue in a spread database.
 
 public import ApusEngine
 internal import ApusKeyspace

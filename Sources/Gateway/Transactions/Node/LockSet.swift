@@ -5,7 +5,7 @@ internal import ApusEngine
 public import ApusKeyspace
 public import ApusProtocol
 
-/// Keys are named by their hashes and slots. If two keys share these, a command waits needlessly.
+/// Keys are named by their hashes and slots. If two keys share both, a command waits needlessly.
 public struct LockSet: Equatable, Sendable {
     private(set) var hashes: [UInt64] = []
     /// The slot of each hash.
@@ -127,7 +127,7 @@ struct LockCounts {
     mutating func add(_ locks: LockSet) { change(by: 1, locks) }
     mutating func remove(_ locks: LockSet) { change(by: -1, locks) }
 
-    /// Adds locks to a set that is counted already. They must have none of its databases.
+    /// Adds locks to a set that is counted already. The added locks must be in none of the set's databases.
     mutating func extend(by added: LockSet) {
         add(added)
         count -= 1

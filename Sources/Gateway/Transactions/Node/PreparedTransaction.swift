@@ -20,7 +20,7 @@ public struct PreparedTransaction: Sendable {
     var homeShard: [NodeID] = []
     /// The memory of a script's drafts and effects, or of a run's commands.
     var byteCount = 0
-    /// Whether it is a run of a pipeline. A replica or a file does not know that.
+    /// Whether the transaction is a run of a pipeline. A replica or a file does not know that.
     var isRun = false
     /// How much the values of a run may grow.
     var growthByteCount = 0

@@ -15,7 +15,7 @@ struct RunLocks {
     private struct Conflicts {
         var hash: UInt64 = 0
         var count = 0
-        /// That of the last one, in steady milliseconds.
+        /// The time of the last conflict, in steady milliseconds.
         var time: Int64 = 0
     }
 
@@ -26,7 +26,7 @@ struct RunLocks {
 
     private(set) var usage = Usage()
     private var hashes = HashCounts()
-    /// A key replaces another one with the same cell, unless that is contended.
+    /// A key replaces another key with the same cell, unless the other key is contended.
     private var conflicts: [Conflicts] = []
 
     /// - Parameter change: 1 when the run is prepared, and −1 when it ends.

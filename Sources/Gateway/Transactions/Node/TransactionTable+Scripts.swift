@@ -7,7 +7,7 @@ internal import ApusProtocol
 internal import Synchronization
 
 extension TransactionTable {
-    /// The memory of the open scripts and runs. It is freed in a moment, so it must evict no key.
+    /// The memory of the open scripts and runs. This memory is freed in a moment, so it must evict no key.
     public var tentativeByteCount: Int {
         isActive ? state.withLock { $0.prepared.values.reduce(0) { $0 + $1.byteCount } } : 0
     }

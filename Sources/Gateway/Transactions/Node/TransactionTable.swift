@@ -45,7 +45,7 @@ public final class TransactionTable: Sendable {
         case admitted
         /// The keys are locked, or others wait for them.
         case blocked
-        /// Only runs of pipelines have the keys. They wait for no lock, so it is safe to wait for them.
+        /// Only runs of pipelines have the keys. Runs wait for no lock, so it is safe to wait for a run.
         case blockedByRun
         /// A stuck transaction has one of the keys.
         case stuck(Blocker)
@@ -139,7 +139,7 @@ public final class TransactionTable: Sendable {
         }
     }
 
-    /// Its keys must be locked already.
+    /// The transaction's keys must be locked already.
     func keep(_ prepared: PreparedTransaction, in state: inout State) {
         state.prepared[prepared.intent.id] = prepared
         context.pinnedKeys.add(1, prepared.locks)

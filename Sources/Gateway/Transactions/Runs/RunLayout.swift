@@ -1,4 +1,4 @@
-// The commands of a run, sorted by their shards, and the way from the shards' replies to those of the client.
+// The commands of a run, sorted by their shards, and the way from the shards' replies to the client's replies.
 
 internal import ApusCluster
 package import ApusCommands
@@ -8,7 +8,7 @@ package import ApusProtocol
 package struct RunLayout {
     struct Part {
         let node: NodeID
-        /// That of its first key.
+        /// The slot of the command's first key.
         let slot: Int
         var commands: [ShardCommand] = []
         var byteCount = 0

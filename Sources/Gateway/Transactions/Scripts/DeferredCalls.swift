@@ -1,7 +1,7 @@
-// The calls of a script that have not left yet, because it drops their results. Each shard gets its own in their order.
+// The calls of a script that have not left yet, because it drops their results. Each shard gets its calls in order.
 //
 // The script's locks hide the order between shards. If such a call fails, the script has gone on although it had to stop.
-// So the attempt ends, and the next one waits at that call.
+// So the attempt ends, and the next attempt waits at that call.
 
 internal import ApusCluster
 internal import ApusCommands
@@ -16,7 +16,7 @@ struct DeferredCalls {
         var call: TentativeCall
         /// The number of each command among the calls of the request; nil if its error does not end the attempt.
         var numbers: [Int?] = []
-        /// The most commands to send at once. It follows what the shard has run of the last ones.
+        /// The most commands to send at once. The window adapts to how many of the last commands the shard has run.
         var window = Int.max
 
         var nextCall: TentativeCall {

@@ -34,7 +34,7 @@ final class LockPlan {
 
     func note(_ statement: Statement, in slot: Int, on node: NodeID) {
         guard statement.command.flags.contains(.write), !writes.contains(where: { $0.node == node }) else { return }
-        // A waiting script must keep no large value, and a probe needs none.
+        // A waiting script must keep no large value, and a probe needs no value.
         var words = statement.words
         if words.byteCount > 1024 {
             words = OwnedArguments(statement.words.arguments.arrays.prefix(15).map { Array($0.prefix(128)) })
@@ -78,7 +78,7 @@ final class LockPlan {
         }
     }
 
-    /// Locks the watched keys, after a refusal also the learnt ones, and after a conflict also the declared ones.
+    /// Locks the watched keys, after a refusal also the learnt keys, and after a conflict also the declared keys.
     func takeLocks(for request: TransactionRequest, _ channel: StepChannel) throws(AttemptFailure) {
         guard let watches = channel.transport.watches else { throw .final(.brokenWatch) }
         let locksKnownKeys = hasMetConflict || hasMetObstacle

@@ -156,7 +156,7 @@ final class ScriptAttempt: Attempt {
             }
             replies[index] = output.unsent.array
         }
-        // A normal reply would hide that messages are lost, or let the client's next ones overtake those that still wait.
+        // A normal reply would hide that messages are lost, or let the client's next messages overtake the waiting ones.
         if channel.shards.contains(where: { $0.hasMessages && commitment.unconfirmed.contains($0.node) }) {
             return .repliesLost(reason: "its messages are late or lost", database: database)
         }

@@ -1,8 +1,8 @@
 // Decides which of a worker's scripts across shards run, by their CPU and their memory. The others wait in their order.
 //
 // Scripts that share a busy CPU all end late. So only a few run at once, and more if they mostly wait for the network.
-// A script shows its size only while it runs. A long or large one without room is undone, and waits for its turn among
-// the long ones, where it holds nothing. Short scripts pass it there.
+// A script shows its size only while it runs. A long or large script without room is undone, and waits for its turn among
+// the long scripts, where it holds nothing. Short scripts pass it there.
 
 /// Has no clock of its own. Thread: the worker's.
 final class ScriptQueue {

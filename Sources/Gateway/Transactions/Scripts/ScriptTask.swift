@@ -72,7 +72,7 @@ final class ScriptTask {
             : waitedMilliseconds < stepTimeoutMilliseconds
     }
 
-    /// How long a shard counts on the next step. It grows with the work, because the last steps apply all of that.
+    /// How long a shard counts on the next step. The time grows with the work, because the last steps apply all of it.
     var stepTimeoutMilliseconds: Int { hints.stepTimeoutMilliseconds + callCount / 100 }
 
     private var sliceMicroseconds: Int64 { state.shard.monotonicMicroseconds - sliceStartMicroseconds }

@@ -129,7 +129,7 @@ final class StepChannel {
         return replies
     }
 
-    /// Waits for the overdue answers of an attempt that is aborted. They show that the next one has a chance.
+    /// Waits for the overdue answers of an attempt that is aborted. They show that the next attempt has a chance.
     func outlastStall() throws(AttemptFailure) {
         guard let node = awaitedNodes.first else { return }
         try task.outlastStall(of: node) { () throws(AttemptFailure) in _ = try receiveAll(renewsLocks: false) }

@@ -90,7 +90,7 @@ extension Participant {
             request.isForClient
         {
             replies.withBytes(shard.reply.append)
-            // They may have changed since, so the client must not cache them.
+            // The keys may have changed since, so the client must not cache them.
             shard.invalidate(table.keysOfKeptReplies(of: request.id, request.writeSet.participant), for: session)
             return .done
         }

@@ -16,7 +16,7 @@ extension Participant {
                 return try decide(run: id, in: term, for: participants, end: end)
             }
         } catch {
-            // Other shards hold locks meanwhile. The commands can as well wait one by one, without any.
+            // Other shards hold locks meanwhile. The commands can as well wait one by one, without locks.
             guard case .wait(let reason) = error, reason != .busy && reason != .disk || hasWaitedLong else {
                 throw error
             }
@@ -125,7 +125,7 @@ extension Participant {
             guard command.fitsRun, case .none = shard.reach(of: command, arguments) else { break }
             var keys = (keyEnds.last ?? 0)..<(keyEnds.last ?? 0)
             command.forEachKey(in: arguments) { _ in keys = keys.lowerBound..<keys.upperBound + 1 }
-            // One server would serve a blocked client before this command can take or see an earlier one's element.
+            // One server would serve a blocked client before this command can take or see an earlier command's element.
             let overtakes =
                 !command.flags.contains(.denyoom) && shard.hasWaitingClients(statement)
                 && work.locks.hashes[..<keys.lowerBound].contains(where: work.locks.hashes[keys].contains)

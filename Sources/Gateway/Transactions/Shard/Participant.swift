@@ -20,12 +20,12 @@ package final class Participant {
     var openAttempt: OpenAttempt?
     /// When the present step first had to wait, in steady milliseconds.
     private var waitStart: Int64?
-    /// Whether any wait of the present step was for a pause. A wait for a partition may follow that one.
+    /// Whether any wait of the present step was for a pause. A wait for a partition may follow the pause.
     private(set) var hasMetPause = false
-    /// Those of the present step.
+    /// The keys that the present step has admitted.
     private var admittedKeys: [KeyName] = []
 
-    /// A step waits so long for something that usually ends at once, while other shards hold locks for it.
+    /// A step waits at most this long for something that usually ends at once, while other shards hold locks for it.
     private static let shortWaitMilliseconds: Int64 = 100
 
     package init(_ session: Session, _ shard: ShardAccess, _ table: TransactionTable) {
@@ -123,7 +123,7 @@ package final class Participant {
         loggedIntent = (intent.id, shard.settingsChangeCount)
     }
 
-    /// Whether the present write quorum has the intent. One that was switched on or raised after the vote may lack it.
+    /// Whether the present write quorum has the intent. A quorum that was switched on or raised after the vote may lack it.
     func quorumHasIntent(_ id: TransactionID) -> Bool {
         shard.hasWriteQuorum && loggedIntent?.id == id && loggedIntent?.settingsChangeCount == shard.settingsChangeCount
     }
