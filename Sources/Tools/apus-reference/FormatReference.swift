@@ -9,7 +9,7 @@ enum FormatReference {
 
     /// The versions that real servers have written for the tests: Redis 8.8, Valkey 9.1, and those of `Tests/answers`.
     private static let tested = [
-        "RDB of Redis": "up to 14", "RDB of Valkey": "80", "CMSk-TYPE": "0", "MBbloom--": "4", "MBbloomCF": "4",
+        "RDB of Redis": "10 and 14", "RDB of Valkey": "80", "CMSk-TYPE": "0", "MBbloom--": "4", "MBbloomCF": "4",
         "ReJSON-RL": "3", "TDIS-TYPE": "0", "TopK-TYPE": "0", "TSDB-TYPE": "8 and 9", "ft_index0": "23",
         "scdtype00": "1", "vectorset": "0",
     ]
