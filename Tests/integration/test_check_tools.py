@@ -119,5 +119,5 @@ def test_the_server_keeps_the_incomplete_end_that_it_cuts(start):
     (part,) = node.folder.glob("appendonlydir/*.incr.aof")
     part.write_bytes(TORN)
 
-    assert node.start().call("MGET", "a", "b") == [b"1", None]
+    assert node.start().call("KEYS", "*") == [b"a"]
     assert part.with_name(part.name + ".cut-1").read_bytes() == TORN[len(COMPLETE) :]

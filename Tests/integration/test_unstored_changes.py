@@ -3,7 +3,7 @@
 import pytest
 
 from test_foreign_changes import fake, pass_on, primary, replica  # noqa: F401
-from wire import command, wait_for
+from wire import command
 
 pytestmark = pytest.mark.apus_only
 DATA = ["JSON.SET doc $ {}", "SET text 1", "RPUSH list a", "SADD set a", "ZADD zset 1 a", "HSET hash f v"]
@@ -26,7 +26,7 @@ def test_a_command_that_stores_nothing_is_a_divergence(fake, replica, words):  #
     fake.connection.sendall(command("MULTI") + command(*words) + command("EXEC"))
 
     replica.wait_for_log("This replica differs from its primary")
-    wait_for(lambda: "has stored nothing, unlike on the primary" in replica.log())
+    assert f"The command '{words[0].lower()}' of the primary has failed" in replica.log()
 
 
 def test_deletions_and_scripts_may_find_nothing(fake, replica):  # noqa: F811
