@@ -1,4 +1,4 @@
-# A cluster of three primaries and three replicas. docs/install.md has the steps: create the Secret `apus` with the
+# A cluster of three primaries and three replicas. docs/kubernetes.md has the steps: create the Secret `apus` with the
 # keys `password` and `cluster-secret`, and replace APUS_IMAGE by the image in your registry.
 # packaging/render-manifest generates this file from the chart in helm/apus, without the guard, which needs a namespace.
 ---

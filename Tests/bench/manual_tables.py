@@ -312,6 +312,20 @@ README = {
         ("", *HEADLINE_COLUMNS),
         [Excerpt(title, HEADLINE_COLUMNS, {label: row}) for label, _, title, row in PRODUCTION_HEADLINES],
     ),
+    "caches": PageTable(
+        ("", production_caches.COLUMNS[-1]),
+        [
+            Excerpt(
+                production_caches.CPU_TITLE,
+                production_caches.COLUMNS[-1:],
+                {f"CPU for {name}": name for name in production_caches.CPU_LOADS if "50" in name},
+            )
+        ],
+    ),
+    "single-shard": PageTable(
+        ("µs of CPU for a job", "Apus", "Redis"),
+        [Excerpt("A single-shard database: CPU", ("Apus", "Redis"), {queue: queue for queue in QUEUES})],
+    ),
     "one-server": PageTable(
         ("", *SERVERS),
         [

@@ -301,7 +301,7 @@ def test_keys_from_a_time_with_another_placement_come_back(start, tmp_path):
     assert in_database(("FLUSHDB",)) == "OK"
     assert shop.gateway("CONFIG", "SET", "single-shard-databases", "1,8-15") == "OK"
     node.restart(signal.SIGKILL)
-    shop.remedy("misplaced-keys", "FLUSHDB to its ordinary port")
+    shop.remedy("misplaced-keys", "FLUSHDB to its cluster port")
 
     file = shutil.copy(node.folder / "dump.rdb", tmp_path)
     assert in_database(("FLUSHDB",), port=node.port) == "OK"

@@ -14,9 +14,9 @@ def product(pattern: str) -> Path:
     return path
 
 
-def guide_commands(heading: str) -> list[str]:
-    """Returns the blocks of shell commands between a heading of docs/install.md and the next heading."""
-    sections = re.split(r"(?m)^#{2,} (.*)\n", (ROOT / "docs/install.md").read_text())
+def guide_commands(heading: str, page: str = "install") -> list[str]:
+    """Returns the blocks of shell commands between a heading of a page and the next heading."""
+    sections = re.split(r"(?m)^#{2,} (.*)\n", (ROOT / f"docs/{page}.md").read_text())
     return re.findall(r"(?s)```sh\n(.*?)```", sections[sections.index(heading) + 1])
 
 

@@ -146,7 +146,7 @@ def test_helm_finds_no_fault():
 
 
 def test_the_values_of_the_guide_are_valid(tmp_path):
-    (values,) = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/install.md").read_text())
+    (values,) = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/kubernetes.md").read_text())
     (tmp_path / "values.yaml").write_text(values)
 
     assert "serverName: apus-gateway.shop.svc" in render("--values", tmp_path / "values.yaml")

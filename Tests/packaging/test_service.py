@@ -109,7 +109,11 @@ def test_a_crash_is_followed_by_a_restart_and_its_report_has_names_with_the_symb
 
 def test_the_guide_forms_a_cluster_that_survives_the_loss_of_a_machine(boot):
     first, second, third = machines = [boot() for _ in range(3)]
-    install, initialize, start_nodes, status, use = guide_commands("A cluster on three machines")
+    headings = "Install", "Write the configuration", "Start the nodes", "Connect"
+    install, initialize, start_nodes, status, use = (
+        block for heading in headings for block in guide_commands(heading, "tutorial")
+    )
+    tls = "--tls --cacert /etc/apus/cluster/ca.crt"
 
     for number, machine in enumerate(machines):
         machine.shell(f"hostname machine-{number}\n{install}")
@@ -121,7 +125,7 @@ def test_the_guide_forms_a_cluster_that_survives_the_loss_of_a_machine(boot):
         machine.shell(start_nodes)
 
     def cli(machine, arguments):
-        return machine.shell(f"{status.splitlines()[0]}\nredis-cli --user admin {arguments}", check=False)
+        return machine.shell(f"{status.splitlines()[0]}\nredis-cli --user admin {tls} {arguments}", check=False)
 
     def all_nodes(command):
         return "\n".join(cli(machine, f"-p {port} {command}") for machine in machines for port in (7000, 7001, 7002))
@@ -134,7 +138,7 @@ def test_the_guide_forms_a_cluster_that_survives_the_loss_of_a_machine(boot):
     assert first.shell(use) == "OK\nhello"
     wait_for(lambda: all_nodes("cluster info").count("cluster_shard_copies:3") == 9, 60, 0.5, what="all copies")
     assert all_nodes("cluster info").count("cluster_secret_enabled:1") == 9
-    assert "NOAUTH" in first.host.cli("-p", "9000", "GET", "greeting")
+    assert "NOAUTH" in first.shell(f"redis-cli -p 9000 {tls} get greeting", check=False)
 
     all_nodes("config set cluster-node-timeout 2000")
     # The slots of these keys are 15495, 3300 and 7365, so each primary has one.

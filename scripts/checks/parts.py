@@ -81,7 +81,7 @@ UPGRADES = [
         PYTEST,
     ),
     step("upgrade-22fd6a3e", "upgrade_from 22fd6a3e Tests/upgrade -k 'not with_standby'", PYTEST),
-    step("upgrade-85f0ae46", "upgrade_from 85f0ae46 Tests/upgrade -k 'with_quorum or with_standby'", PYTEST),
+    step("upgrade-85f0ae46", "upgrade_from 85f0ae46 Tests/upgrade -k 'not with_placement'", PYTEST),
 ]
 
 COLD_SAMPLE = "test_all_types.py or test_recorded_answers.py or test_transactions.py"

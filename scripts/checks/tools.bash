@@ -5,7 +5,7 @@ declare -A debian_packages=(
     [lint]="eslint git node-chalk node-js-yaml node-strip-ansi node-text-table node-typescript shellcheck"
     [model]="spin gcc libc6-dev"
     [integration]="chromium chromium-driver fonts-inter nginx-light ruby-sidekiq redis-server redis-tools valgrind
-        binutils curl haproxy iproute2 openssl"
+        node-redis binutils curl haproxy iproute2 openssl"
     [chaos]="iproute2 nftables util-linux"
     [lockstep]="gcc libc6-dev util-linux"
     [fuzz]="redis-server"

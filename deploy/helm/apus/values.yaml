@@ -30,7 +30,7 @@ storage:
 # A value replaces the recommended one, so keep 8-15 in that list.
 # $(NAME) stands for a variable of `extraEnv`.
 # The chart has the settings of recommended.yaml. Only a new release gets those with `isForNewClusters`, and `helm upgrade` does
-# not change them. For an existing cluster under Argo CD or `helm template`, set its present values here (docs/install.md).
+# not change them. For an existing cluster under Argo CD or `helm template`, set its present values here (docs/kubernetes.md).
 config: {}
 # Refuses an unknown directive, and a `maxmemory` that does not fit into `resources`.
 checkSettings: true

@@ -244,7 +244,7 @@ struct NodeCheck {
         case .misplacedKeys:
             (
                 "refuses the keys of a database, because its data are from a time with other single-shard-databases.",
-                "Save this node's RDB file, send CLIENT CAPA databases, SELECT and FLUSHDB to its ordinary port, "
+                "Save this node's RDB file, send CLIENT CAPA databases, SELECT and FLUSHDB to its cluster port, "
                     + "and bring the keys back from the file with `apus cluster restore`."
             )
         case .outdatedPlacement:
