@@ -178,7 +178,8 @@ final class TrackingRelay {
             client.wake(at: client.gateway.now + Self.retryMilliseconds)
             return false
         }
-        stream.send(.invalidate, message.encoded)
+        let keys = message.keys.map { client.session.visibleKeys(among: $0) }
+        if keys?.isEmpty != true { stream.send(.invalidate, InvalidatedKeys(keys: keys).encoded) }
         return true
     }
 

@@ -84,7 +84,7 @@ public struct AccessControl {
         guard let user = users[former.name], user.number == former.number else { return false }
         session.setUser(user, isAuthenticated: session.isAuthenticated)
         guard session.obstacles.contains(.restricted) else { return true }
-        guard maySubscribe(user, to: session.subscriptions) else { return false }
+        guard mayKeepSubscriptions(of: session, as: user) else { return false }
         if case .keys(let wait) = session.suspension,
             let refusal = accessRefusal(
                 of: wait.command,
@@ -99,9 +99,10 @@ public struct AccessControl {
         return true
     }
 
-    private func maySubscribe(_ user: User, to subscriptions: Subscriptions?) -> Bool {
+    /// Whether `user` has the rights to all channels and patterns to which the session has subscribed.
+    public func mayKeepSubscriptions(of session: Session, as user: User) -> Bool {
         [ChannelKind.plain, .pattern, .sharded].allSatisfy { kind in
-            (subscriptions?[kind].names ?? []).allSatisfy { name in
+            (session.subscriptions?[kind].names ?? []).allSatisfy { name in
                 name.withBytes { name in
                     user.selectors.contains { $0.channels.allow(name, isPattern: kind == .pattern) }
                 }
@@ -154,5 +155,16 @@ extension Session {
         if isAuthenticated || user.isOpen { hasHadAccess = true } else { obstacles.insert(.unauthenticated) }
         if user.isRestricted || secondUser != nil { obstacles.insert(.restricted) }
         granted = GrantedCommands(isPossible: user.mayUseAllKeys && secondUser?.mayUseAllKeys != false)
+    }
+
+    /// Returns the changed keys of which a tracking client may learn. With BCAST, its user must be allowed to read them.
+    /// Without BCAST, the client has read each key itself, and needs the message to drop the value.
+    package final func visibleKeys(among keys: [[UInt8]]) -> [[UInt8]] {
+        guard obstacles.contains(.restricted), tracking?.options.contains(.broadcast) == true, let user else {
+            return keys
+        }
+        return keys.filter { key in
+            key.withBytes { name in user.selectors.contains { $0.keys.allow(name, writing: false) } }
+        }
     }
 }

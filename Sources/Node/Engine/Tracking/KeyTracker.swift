@@ -206,6 +206,11 @@ public final class KeyTracker {
     package func push(invalidated keys: [[UInt8]]?, for session: Session) { push(Invalidation(keys), for: session) }
 
     private func push(_ invalidation: Invalidation, for session: Session) {
+        if let keys = invalidation.keys, case let visible = session.visibleKeys(among: keys), visible.count < keys.count
+        {
+            if !visible.isEmpty { push(Invalidation(visible), for: session) }
+            return
+        }
         guard let target = session.tracking?.target else {
             if session.version == 3 { executor.host.push(invalidation.push, to: session) }
             return

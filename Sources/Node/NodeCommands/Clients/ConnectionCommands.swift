@@ -43,11 +43,22 @@ enum ConnectionCommands {
         call.reply.ok()
     }
 
-    /// Authenticates the client, or throws WRONGPASS.
+    /// Authenticates the client, or throws WRONGPASS or NOPERM.
+    ///
+    /// A change of users looks only at a client's present user. So that user must have the rights to all that the client
+    /// listens to.
     private static func authenticate(_ call: Call, user name: [UInt8], password: Bytes) throws(CommandError) {
         guard let user = call.node.user(named: name), user.accepts(password.array) else {
             call.executor.access.logDenial("auth", of: call.arguments[0].array, userName: name, call.session)
             throw .text("WRONGPASS invalid username-password pair or user is disabled.")
+        }
+        guard call.executor.access.mayKeepSubscriptions(of: call.session, as: user) else {
+            throw .text("NOPERM The user has no permissions to access a channel of this connection. Unsubscribe first")
+        }
+        if call.session.obstacles.contains(.onlyListens),
+            user.denial(of: ObservationCommands.monitor, call.arguments, database: call.database) != nil
+        {
+            throw .text("NOPERM The user has no permissions to run the 'monitor' command. Send RESET first")
         }
         call.session.setUser(user, isAuthenticated: true)
     }
