@@ -136,7 +136,7 @@ final class TentativeRun {
         let use: KeyUse
         switch kind {
         case .written, .deleted, .renamed: use = .write
-        case .amended(mayUnblock: true): use = .amendment
+        case .amended: use = .amendment
         default: return false
         }
         // A held read may give the key its first observer.

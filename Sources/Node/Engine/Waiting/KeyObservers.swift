@@ -60,6 +60,8 @@ final class KeyObservers: @unchecked Sendable {
         case .written, .deleted, .renamed: executor?.didWrite(key, database: database, self)
         case .amended(let mayUnblock):
             changeTimes?.noteChange(of: key)
+            // A client may have cached the reply of XPENDING or XINFO.
+            executor?.tracker.trackChange(of: key, self)
             if mayUnblock { mayServe(key, database: database) }
         case .loaded: changeTimes?.noteChangeOfAll()
         case .expired:
