@@ -94,8 +94,11 @@ extension KeyCommands {
     {
         let lifetime = try call.integer(2)
         guard lifetime >= 0 else { throw .text("ERR Invalid TTL value, must be >= 0") }
-        // A time that overflows wraps to one in the past, as in Redis.
-        let expiry = options.isTimeAbsolute ? lifetime : lifetime &+ keyspace.now
+        // The greatest time can overflow on the way to another node, and such a key must still move. From a primary or
+        // a file, a time that overflows is in the past, as it was for the server that wrote it.
+        let (sum, isTooFar) = lifetime.addingReportingOverflow(options.isTimeAbsolute ? 0 : keyspace.now)
+        guard !isTooFar || isMoved || call.host.isReplaying else { throw .invalidExpireTime }
+        let expiry = isTooFar && isMoved ? Int64.max : sum
         keyspace.makeRoom(forValueOf: call.arguments[3].count)
         let room = call.host.roomForMoved(key)
         let entry = try decode(call.arguments[3], key, expiry: lifetime == 0 ? nil : expiry, in: keyspace, call.host)
