@@ -73,6 +73,8 @@ def of_any_family(g):
 def avoid(words):
     if words[0].upper() == "MOVE" and len(words) > 3:
         return True  # Apus takes the REPLACE of Valkey 9.2, so MULTI and scripts accept a third argument.
+    if words[0].upper() == "XSETID" and "ENTRIESADDED" in map(str.upper, words):
+        return True  # Apus also reduces the entries that the groups have read.
     # SORT … STORE is avoided, because the order of the stored elements may differ between the servers.
     return any(avoids(words) for avoids in AVOIDED) or words[0].upper() == "SORT" and "STORE" in map(str.upper, words)
 

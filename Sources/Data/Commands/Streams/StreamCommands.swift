@@ -256,6 +256,13 @@ public enum StreamCommands {
             maxDeletedID: maxDeletedID == .zero ? state.maxDeletedID : maxDeletedID,
             entriesAdded: added ?? state.entriesAdded
         )
+        if let added {
+            // A group that has read more entries than were added would have a negative lag.
+            value.forEachGroup { group in
+                guard let read = group.entriesRead, read > added else { return }
+                if let changeable = value.group(named: group.name) { changeable.entriesRead = added }
+            }
+        }
         call.noteChange(ofKeyAt: 1)
         call.notify(.stream("xsetid"), call.key(1))
         call.reply.ok()
