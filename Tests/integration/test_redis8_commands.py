@@ -11,6 +11,7 @@ import differential
 from differential import SEED
 from replicas import wait_for_replica
 from test_key_events import events
+from test_sorted_sets import may_multiply_zero_by_infinity
 from wire import Error, Null, command, wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -86,6 +87,8 @@ def has_two_replies_in_redis(words):
 @pytest.mark.parametrize("version", [2, 3])
 def test_random_commands_have_the_same_replies_as_in_redis_8(server, redis8, version):
     def avoid(words):
+        if may_multiply_zero_by_infinity(words):
+            return True
         return has_two_replies_in_redis(words) or words[0].upper().startswith("Z") and "0x" in " ".join(words)
 
     differential.compare(server, redis8, COMMANDS, KEYS, version=version, avoid=avoid)

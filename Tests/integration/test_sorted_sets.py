@@ -224,9 +224,19 @@ def test_a_negative_offset_returns_nothing(compare):
         assert compare(*words, "LIMIT", "-1", "5") == []
 
 
-def is_to_be_avoided(words):
-    """Whether the command has a negative offset, which Valkey treats differently, or a large negative count."""
+def may_multiply_zero_by_infinity(words):
+    """Whether an intersection has a weight of 0 or infinity. The peers' scores then depend on the order of keys."""
     words = [word.upper() for word in words]
+    if not words[0].startswith("ZINTER") or "WEIGHTS" not in words:
+        return False
+    return any(word.lstrip("+-") in ("0", "0.0", "INF", "INFINITY") for word in words[words.index("WEIGHTS") :])
+
+
+def is_to_be_avoided(words):
+    """Whether the command has an offset or a weight that Valkey treats differently, or a large negative count."""
+    words = [word.upper() for word in words]
+    if may_multiply_zero_by_infinity(words):
+        return True
     if words[0] == "ZRANDMEMBER" and words[2:] and words[2].startswith("-") and len(words[2]) > 5:
         return True
     return "LIMIT" in words[:-1] and words[words.index("LIMIT") + 1].startswith("-")

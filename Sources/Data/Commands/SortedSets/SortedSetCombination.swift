@@ -80,7 +80,7 @@ struct SortedSetCombination {
         func score(of member: Bytes) -> Double? {
             switch members {
             case .none: nil
-            case .scored(let value): value.find(member).map { ignoresScores ? weight : $0.score * weight }
+            case .scored(let value): value.find(member).map { ignoresScores ? weight : ($0.score * weight).zeroIfNaN }
             case .unscored(let value): probe?.contains(.bytes(member)) ?? value.contains(member) ? weight : nil
             }
         }
