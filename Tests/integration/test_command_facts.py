@@ -221,10 +221,13 @@ def comparable(reply):
 
 def without_intended_differences(name, arguments):
     """Returns arguments as in COMMAND DOCS with RESP3, without the intended differences."""
+    # Valkey 9.1 calls the weights and increments of scores integers.
+    ignored = {(b"weight", b"type"), (b"increment", b"type")} if name.startswith("z") else set()
     return [
         Map(
             (key, without_intended_differences(name, value) if key == b"arguments" else value)
             for key, value in argument
+            if (argument[0][1], key) not in ignored
         )
         for argument in arguments
         if argument[0][1] not in OWN_ARGUMENTS.get(name, set())

@@ -14,7 +14,7 @@ extension SortedSetCommands {
         since: "6.2.0",
         complexity: "O(N) for N members of all sets together, and O(M*log(M)) for M members of the result",
         syntax: """
-            <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            <numkeys:integer> <key:key>... [WEIGHTS <weight:double>...]
             [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]
             """
     ) { call throws(CommandError) in
@@ -31,7 +31,7 @@ extension SortedSetCommands {
         since: "6.2.0",
         complexity: "O(N*K) for K sets, the smallest with N members; O(M*log(M)) for M members of the result",
         syntax: """
-            <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            <numkeys:integer> <key:key>... [WEIGHTS <weight:double>...]
             [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)] [WITHSCORES]
             """
     ) { call throws(CommandError) in
@@ -63,7 +63,7 @@ extension SortedSetCommands {
         since: "2.0.0",
         complexity: "O(N) for N members of all sets together, and O(M log(M)) for M members of the result",
         syntax: """
-            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:double>...]
             [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)]
             """
     ) { call throws(CommandError) in
@@ -81,7 +81,7 @@ extension SortedSetCommands {
         since: "2.0.0",
         complexity: "O(N*K) for K sets, the smallest with N members; O(M*log(M)) for M members of the result",
         syntax: """
-            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:integer>...]
+            <destination:key> <numkeys:integer> <key:key>... [WEIGHTS <weight:double>...]
             [AGGREGATE aggregate(SUM | MIN | MAX | COUNT@8.8.0)]
             """
     ) { call throws(CommandError) in

@@ -52,7 +52,7 @@ public enum SortedSetCommands {
         group: .sortedSet,
         since: "1.2.0",
         complexity: "O(log(N)) where N is the number of members",
-        syntax: "<key:key> <increment:integer> <member>"
+        syntax: "<key:key> <increment:double> <member>"
     ) { call throws(CommandError) in
         try set(call, .increments, pairsFrom: 2)
     }
