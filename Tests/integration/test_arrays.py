@@ -78,8 +78,20 @@ def is_long(words):
 
 @pytest.mark.parametrize("version", [2, 3])
 def test_random_commands(pair, version):
+    def same(words, ours, theirs):
+        """Redis 8.8 returns null for a gap, and loses the values beyond it. test_peer_fixes.py has such arrays."""
+        return words[0].upper() == "ARLASTITEMS" and re.search(rb"\n(\$-1|_)\r\n", theirs) is not None
+
     keys = ["a", "a", "b", "c", "text"]
-    compare(*pair, MAKERS, keys, version=version, avoid=is_long, epilogue=lambda key: [["ARSCAN", key, "0", str(LAST)]])
+    compare(
+        *pair,
+        MAKERS,
+        keys,
+        version=version,
+        same=same,
+        avoid=is_long,
+        epilogue=lambda key: [["ARSCAN", key, "0", str(LAST)]],
+    )
 
 
 def test_limits_and_odd_indexes(pair):

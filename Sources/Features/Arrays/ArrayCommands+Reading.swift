@@ -85,7 +85,7 @@ extension ArrayCommands {
 
     static let lastItems = Command(
         "arlastitems",
-        "Returns the places before the cursor of an array.",
+        "Returns the last values before the cursor of an array.",
         arity: .atLeast(3),
         keys: .one(at: 1, [.readOnly, .access]),
         flags: .readonly,
@@ -99,16 +99,30 @@ extension ArrayCommands {
         guard call.arguments.count <= 4 else { throw .wrongArity }
         let isNewestFirst = call.arguments.count == 4
         guard !isNewestFirst || call.arguments[3].isWord("REV") else { throw .syntax }
-        guard let array = try call.array() else { return call.reply.array(0) }
-        let count = min(UInt64(wanted), UInt64(array.count))
-        try call.prepareToVisit(Int(count) / 4)
-        // Before the index 0, the places continue at the end of the array.
-        let (length, end) = (array.length, array.cursor == 0 ? array.length : array.cursor)
-        var parts = [IndexRange(end - min(count, end), end - 1)]
-        if count > end { parts.insert(IndexRange(length - (count - end), length - 1), at: 0) }
-        call.reply.array(Int(count))
-        for part in isNewestFirst ? parts.reversed().map({ IndexRange($0.last, $0.first) }) : parts {
-            writePlaces(part, of: array, to: call.reply)
+        guard let array = try call.array(), array.count > 0 else { return call.reply.array(0) }
+        let count = min(Int(wanted), array.count)
+        try call.prepareToVisit(count / 4)
+        // The newest value is the last one before the cursor. Before the index 0, the values continue at the end.
+        let (length, end) = (array.length, array.cursor == 0 ? array.length : min(array.cursor, array.length))
+        var parts = [IndexRange(end - 1, 0)]
+        if end < length { parts.append(IndexRange(length - 1, end)) }
+        call.reply.array(count)
+        var (left, visited) = (count, [IndexRange]())
+        for part in parts where left > 0 {
+            var oldest = part.first
+            array.visit(part) { index, value in
+                if isNewestFirst { call.reply.bulk(value) }
+                (oldest, left) = (index, left - 1)
+                return left > 0
+            }
+            visited.insert(IndexRange(oldest, part.first), at: 0)
+        }
+        guard !isNewestFirst else { return }
+        for part in visited {
+            array.visit(part) { _, value in
+                call.reply.bulk(value)
+                return true
+            }
         }
     }
 
