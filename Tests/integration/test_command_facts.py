@@ -194,6 +194,7 @@ OWN_ARGUMENTS = {
     "xread": {b"maxcount", b"maxsize"}, "move": {b"replace"},
     "bitop": {b"diff", b"diff1", b"andor", b"one"},
     "exec": {b"condition"},
+    **{f"commandlog|{name}": {b"slow-request"} for name in ("get", "len", "reset")},
     "set": {b"ifne-value", b"ifdeq-digest", b"ifdne-digest"},
     **{name: {b"count"} for name in ("zunion", "zinter", "zunionstore", "zinterstore")},
 }

@@ -9,6 +9,7 @@ import pytest
 from certificates import Authority, openssl
 from differential import SEED
 from gateways import TAGS, SharedCluster, is_error
+from replicas import wait_for_replica
 from wire import command
 
 pytestmark = pytest.mark.apus_only
@@ -302,3 +303,18 @@ def test_weights_and_increments_of_scores_are_documented_as_doubles(server, name
     arguments = map(fields, fields(server.call("COMMAND", "DOCS", name)[1])[b"arguments"])
 
     assert [one[b"type"] for one in arguments if one[b"name"] in (b"weight", b"increment")] == [b"double"]
+
+
+@pytest.mark.parametrize(("primary_kind", "replica_kind"), [("apus", "redis8"), ("redis8", "apus"), ("apus", "apus")])
+def test_a_replica_stores_the_score_of_its_primary_where_zero_meets_infinity(start, primary_kind, replica_kind):
+    primary = start(primary_kind, "--repl-diskless-sync-delay", 0)
+    replica = start(replica_kind, "--replicaof", *primary.address)
+    wait_for_replica(replica, primary)
+    primary.call("ZADD", "small", 5, "m")
+    primary.call("ZADD", "large", "inf", "m", 1, "n")
+
+    primary.call("ZINTERSTORE", "both", 2, "small", "large", "WEIGHTS", 1, 0)
+
+    wait_for_replica(replica, primary)
+    expected = b"5" if primary_kind == "apus" else b"0"
+    assert replica.call("ZSCORE", "both", "m") == primary.call("ZSCORE", "both", "m") == expected

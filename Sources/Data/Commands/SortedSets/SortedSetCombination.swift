@@ -47,8 +47,11 @@ struct SortedSetCombination {
         var weight = 1.0
         /// Whether each member scores 1, for AGGREGATE COUNT.
         var ignoresScores = false
+        /// Whether zero times infinity stays NaN in a lookup, as it did for the servers up to Apus 1.3 and Redis 8.8.
+        private let keepsNaN: Bool
 
         init(_ call: Call, at index: Int) throws(CommandError) {
+            keepsNaN = call.host.isReplaying
             let key = call.key(index)
             guard let entry = call.read(key) else {
                 members = .none
@@ -80,7 +83,11 @@ struct SortedSetCombination {
         func score(of member: Bytes) -> Double? {
             switch members {
             case .none: nil
-            case .scored(let value): value.find(member).map { ignoresScores ? weight : ($0.score * weight).zeroIfNaN }
+            case .scored(let value):
+                value.find(member).map { found in
+                    let score = ignoresScores ? weight : found.score * weight
+                    return keepsNaN ? score : score.zeroIfNaN
+                }
             case .unscored(let value): probe?.contains(.bytes(member)) ?? value.contains(member) ? weight : nil
             }
         }
@@ -115,6 +122,8 @@ struct SortedSetCombination {
 
     /// Whether a source is a set with expiries, so that a replica could compute another result.
     var hasVolatileSource: Bool { sources.contains(where: \.isVolatile) }
+    /// Whether zero may meet infinity, so that a replay could compute another result.
+    var mayMeetNaN: Bool { operation == .intersection && sources.contains { $0.weight == 0 || $0.weight.isInfinite } }
     /// The LIMIT of ZINTERCARD; 0 for none.
     private var limit = 0
 

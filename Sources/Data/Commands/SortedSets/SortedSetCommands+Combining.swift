@@ -140,7 +140,7 @@ extension SortedSetCommands {
     ) throws(CommandError) {
         let combination = try SortedSetCombination(call, operation, keyCountAt: 2, purpose: .store)
         // Valkey and Redis before 8.8 lack AGGREGATE COUNT.
-        let needsResult = combination.namesCount || combination.hasVolatileSource
+        let needsResult = combination.namesCount || combination.hasVolatileSource || combination.mayMeetNaN
         call.store(SortedSetValue.self, under: call.key(1), event) { value in
             combination.fill(value)
             value.compact()
