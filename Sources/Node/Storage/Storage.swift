@@ -67,6 +67,8 @@ package final class Storage: @unchecked Sendable {
     package let skipsChecksums = Atomic<Bool>(false)
     /// Whether Redis has been a primary of these data. Replicas pass its commands on unchanged, so snapshots tell this.
     package let mayReplicateRedis = Atomic<Bool>(false)
+    /// Whether a Redis before 8.12 has written the snapshot that was loaded last.
+    package let isFromOlderRedis = Atomic<Bool>(false)
 
     package init(
         _ core: Core,

@@ -54,7 +54,7 @@ public enum GeoCommands {
             case .kept, .refused, .notANumber: break
             }
         }
-        if added + changed > 0 { call.didChange(key, .sortedSet("zadd")) }
+        if added + changed > 0 { call.didChange(key, .sortedSet("zadd")) } else { try call.requirePlace(false) }
         call.reply.integer(update.contains(.countsChanges) ? added + changed : added)
     }
 

@@ -75,9 +75,9 @@ extension HashCommands {
         let request = try FieldExpiryRequest(call, kind)
         let (time, condition, fields) = (request.time, request.condition, request.fields)
         let key = call.key(1)
-        guard let hash = try call.find(key, as: HashValue.self) else {
-            return call.replyOutcome(.noSuchField, times: fields.count)
-        }
+        let hash = try call.find(key, as: HashValue.self)
+        try call.requirePlace(time <= call.now || fields.positions.contains { hash?.find(call.arguments[$0]) != nil })
+        guard let hash else { return call.replyOutcome(.noSuchField, times: fields.count) }
         call.reply.array(fields.count)
         var changed = ChangedFields(call)
         for index in fields.positions {

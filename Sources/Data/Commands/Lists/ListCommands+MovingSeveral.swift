@@ -22,7 +22,9 @@ extension ListCommands {
             [how-many{selector(COUNT <count:integer> | EXACTLY <exactly:integer>) ordering(OBO | BULK)}]
             """
     ) { call throws(CommandError) in
-        if try !ListMove(call, optionsFrom: 5).run(call) { call.reply.nullArray() }
+        if try ListMove(call, optionsFrom: 5).run(call) { return }
+        try call.requirePlace(false)
+        call.reply.nullArray()
     }
 
     static let blmovem = Command(

@@ -84,6 +84,7 @@ extension SetCommands {
         ) { call throws(CommandError) in
             let request = try FieldExpiryRequest(call, kind, .members)
             try call.requireUpgradedCluster()
+            try call.requirePlace(request.time <= call.now || call.type(of: call.key(1)) != nil)
             try setExpiry(request.time, of: request.fields, .set("sexpire"), call) { former in
                 request.condition.isMet(by: request.time, instead: former) ? nil : .refused
             }
@@ -188,7 +189,7 @@ extension SetCommands {
     /// Runs SMOVE between two different keys. The member keeps its expiry, which replaces one in the target.
     static func move(withExpiryFrom set: SetValue, _ call: Call) throws(CommandError) {
         let (source, target, member) = (call.key(1), call.key(2), call.arguments[3])
-        guard let moved = set.find(member) else { return call.reply.integer(0) }
+        guard let moved = set.find(member) else { return call.storeNothing(0) }
         if moved.expiry != nil { try call.requireUpgradedCluster() }
         set.remove(member)
         call.propagate("SREM", source, member)

@@ -24,8 +24,9 @@ extension SortedSetCommands {
     ) { call throws(CommandError) in
         let end = call.arguments.count
         guard call.arguments[3].isWord("BYSCORE"), end >= 6 else {
-            if try !moveEnd(call, options: 4..<end) { call.reply.nullArray() }
-            return
+            if try moveEnd(call, options: 4..<end) { return }
+            try call.requirePlace(false)
+            return call.reply.nullArray()
         }
         let (range, count) = (try call.scoreRange(4, 5), try movedCount(call, options: 6..<end) ?? .max)
         guard let move = try MemberMove(call) else { return call.reply.nullArray() }

@@ -79,7 +79,7 @@ public enum SortedSetCommands {
         value.prepare(for: (end - first) / 2, ofBytes: longestMember)
 
         let event = KeyEvent.sortedSet(update.contains(.increments) ? "zincr" : "zadd")
-        var (added, changed) = (0, 0)
+        var (added, changed, isRefused) = (0, 0, false)
         var outcome = ScoreUpdate.Outcome.refused
         for index in stride(from: first, to: end, by: 2) {
             let score = index == first ? firstScore : try call.score(index)
@@ -87,15 +87,12 @@ public enum SortedSetCommands {
             switch outcome {
             case .added: added += 1
             case .changed: changed += 1
-            case .kept, .refused: break
+            case .kept: break
+            case .refused: isRefused = true
             case .notANumber: throw .text("ERR resulting score is not a number (NaN)")
             }
         }
-        if added + changed > 0 {
-            call.didChange(key, event)
-        } else if case .refused = outcome {
-            return call.storeNothing(update.contains(.increments) ? nil : 0)
-        }
+        if added + changed > 0 { call.didChange(key, event) } else if isRefused { try call.requirePlace(false) }
         guard update.contains(.increments) else {
             return call.reply.integer(update.contains(.countsChanges) ? added + changed : added)
         }

@@ -96,6 +96,8 @@ extension StringCommands {
         let expiry = try options.lifetime.expiryRule(call)
         for index in stride(from: 2, to: end, by: 2) where options.looksAtPrevious {
             guard try options.isMet(by: call.lookUpKey(call.key(index)), call.arguments) else {
+                // With a past time, Redis and Valkey can send the deletion of a repeated key before the command.
+                if case .at(let time) = expiry, time <= call.now { return call.reply.integer(0) }
                 return call.storeNothing(0)
             }
         }

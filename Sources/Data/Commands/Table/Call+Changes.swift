@@ -34,6 +34,11 @@ extension Call {
         if let answer { reply.integer(answer) } else { reply.null() }
     }
 
+    /// Throws if the primary has stored something, and the command has no place for it here. See `storeNothing`.
+    public func requirePlace(_ hasPlace: @autoclosure () -> Bool) throws(CommandError) {
+        if host.hasChangedPrimary, !hasPlace() { throw .notStored }
+    }
+
     /// Reports a change of the data that does not concern a single key.
     public func noteChange() {
         changeCount &+= 1

@@ -53,6 +53,8 @@ public protocol CallHost: AnyObject {
     var isFollowing: Bool { get }
     /// Whether the primary has sent the command because it has changed data there.
     var hasChangedPrimary: Bool { get }
+    /// Whether the primary may be Redis 8.12, which can create the missing parents of a JSON path.
+    var primaryMayCreatePaths: Bool { get }
     /// Whether a member of the cluster runs Apus 1.1 or 1.2.
     var hasOlderMember: Bool { get }
     /// The rules by which RESTORE accepts payloads.
@@ -84,6 +86,7 @@ extension CallHost {
     public var isArchived: Bool { false }
     public var isFollowing: Bool { false }
     public var hasChangedPrimary: Bool { false }
+    public var primaryMayCreatePaths: Bool { false }
     public var hasOlderMember: Bool { false }
     public var payloadRules: RDBReadingRules { RDBReadingRules() }
     public var payloadVersion: RDBVersion { .redis7 }

@@ -83,8 +83,8 @@ extension JSONCommands {
                 var editor = Editor(for: call, document)
                 let isStored = try editor.set(path.query, to: new, in: &document, changedFrom: original)
                 if isStored { changed.append(index) }
-                // Redis 8.12 can create the missing parents of a path, and does not tell whether it has.
-                if !isStored, call.host.hasChangedPrimary, call.host.isReplayingRedis { throw .command(.notStored) }
+                // Redis passes on all triplets, and does not tell which of them have found or created their paths.
+                if !isStored, call.host.hasChangedPrimary, call.host.primaryMayCreatePaths { throw .command(.notStored) }
                 dependsOnDialect = dependsOnDialect || editor.work.dependsOnDialect || !isStored
                 copies[name] = document
                 members[name, default: []].insert(path.query.member)

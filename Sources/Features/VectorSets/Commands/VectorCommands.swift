@@ -79,6 +79,8 @@ enum VectorCommands {
         since: "8.0.0",
         syntax: "<key:key> <element> <json>"
     ) { call throws(CommandError) in
+        let set = try call.findBox(call.key(1), of: VectorSet.self)
+        try call.requirePlace(set?.value.labels.node(named: call.arguments[2]) != nil)
         try changeElement(call) { $0.setAttributes(of: $1, to: call.arguments[3]) }
     }
 

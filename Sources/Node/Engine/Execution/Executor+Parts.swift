@@ -52,7 +52,15 @@ extension Executor {
     public var isReplaying: Bool { !origin.isClient || frame.isInBatch }
     /// Whether the commands of the primary are running.
     public var isFollowing: Bool { origin.isPrimary }
-    public var hasChangedPrimary: Bool { isFollowing && !frame.isInScript && !frame.isInBatch }
+    /// False on a replica that evicts by itself, because it is meant to lack keys.
+    public var hasChangedPrimary: Bool {
+        isFollowing && !frame.isInScript && !frame.isInBatch
+            && (settings.replicaIgnoresLimit || !settings.isMemoryLimited || !settings.mayEvict)
+    }
+    public var primaryMayCreatePaths: Bool {
+        get { frame.primaryMayCreatePaths }
+        set { frame.primaryMayCreatePaths = newValue }
+    }
 
     /// Whether commands may have posted invalidations or lines of MONITOR.
     package var hasListeners: Bool { obstacles.contains(.monitored) || tracker.hasSessions }

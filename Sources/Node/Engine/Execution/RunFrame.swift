@@ -17,6 +17,7 @@ struct RunFrame {
     var origin = CommandOrigin.client
     /// Whether the commands of the `origin` may come from Redis.
     var isFromRedis = false
+    var primaryMayCreatePaths = false
     /// Whether the changes of the source of a standby are running (`StandbyShard`).
     var isInBatch = false
     /// Whether the commands of a transaction or of a script are running.

@@ -32,7 +32,7 @@ package final class KeyLoader {
     /// The part of the file in which the keys of all batches lie.
     private var window = 0..<0
     private var delayedKeyCount = 0
-    private var hasRedisHistory = true
+    private var (hasRedisHistory, isFromOlderRedis) = (true, false)
     private var hasPlacement = false
     private var skippedModules: Set<String> = []
     /// The database that is being read, and its number of keys in the file divided by the number of partitions.
@@ -60,11 +60,13 @@ package final class KeyLoader {
     func add(_ item: RDBItem) throws(RDBFileError) {
         switch item {
         case .key(let key): try add(key)
+        case .version(let version): isFromOlderRedis = version.number < RDBVersion.redis812.number
         case .library(let source): try add(library: source)
         case .moduleData(let data): try add(data)
         case .fact(let name, let value) where name.text == RDBFileEncoder.cacheFact:
             for state in storage.core.featureStates { state.load(cache: value) }
-        case .fact(let name, _) where name.text == DumpHeader.apusVersion: hasRedisHistory = false
+        case .fact(let name, _) where name.text == DumpHeader.apusVersion:
+            (hasRedisHistory, isFromOlderRedis) = (false, false)
         case .fact(let name, _) where name.text == DumpHeader.redisHistory: hasRedisHistory = true
         case .fact(let name, let value) where name.text == DumpHeader.placementVersion:
             try place(by: PlacementRule(.spread, version: UInt32(value.text) ?? 0))
@@ -75,6 +77,7 @@ package final class KeyLoader {
         case .end:
             try place(by: .initial)
             storage.mayReplicateRedis.store(hasRedisHistory, ordering: .relaxed)
+            storage.isFromOlderRedis.store(isFromOlderRedis, ordering: .relaxed)
         case .database(let database): expected = (database, 0)
         case .sizes(let keyCount, _): expected.keyCount = keyCount / batches.count
         case .fact(let name, let value) where name.text == "used-mem":
