@@ -121,3 +121,10 @@ def test_the_server_keeps_the_incomplete_end_that_it_cuts(start):
 
     assert node.start().call("KEYS", "*") == [b"a"]
     assert part.with_name(part.name + ".cut-1").read_bytes() == TORN[len(COMPLETE) :]
+
+
+def test_a_file_that_begins_with_any_annotation_is_repaired(tmp_path):
+    file = tmp_path / "appendonly.aof"
+    file.write_bytes(b"# edited\r\n" + TORN)
+
+    assert repair(file).returncode == 0 and file.read_bytes() == b"# edited\r\n" + COMPLETE

@@ -70,3 +70,19 @@ def test_a_group_is_saved_with_no_more_read_entries_than_were_added(server):
     assert server.call("RESTORE", "copy", 0, server.call("DUMP", "s")) == "OK"
 
     assert [group["entries-read"] for group in server.client().xinfo_groups("copy")] == [1, 1, None]
+
+
+def test_redis_keeps_a_field_with_a_far_expiry_from_a_base_of_commands(start):
+    options = ("--appendonly", "yes", "--aof-use-rdb-preamble", "no")
+    node, redis = start("apus", *options), start("redis8", *options, start=False)
+    node.call("HSETEX", "h", "PXAT", 2**62, "FIELDS", 1, "f", "v")
+    node.call("XGROUP", "CREATE", "s", "g", "$", "MKSTREAM", "ENTRIESREAD", 777)
+    node.call("BGREWRITEAOF")
+    node.wait_for_rewrite()
+    shutil.copytree(node.folder / "appendonlydir", redis.folder / "appendonlydir")
+
+    node.restart()
+
+    assert redis.start().call("HGET", "h", "f") == b"v"
+    assert node.call("HPEXPIRETIME", "h", "FIELDS", 1, "f") == [2**62]
+    assert node.client().xinfo_groups("s")[0]["entries-read"] == 0

@@ -152,10 +152,26 @@ LONG_NAMES = rdb(
 )
 
 
+def lzf_within_zstd():
+    """The frame has one megabyte, which is a string that claims to have 80."""
+    head = b"VALKEY081" + key(b"k", b"\x00\xc3" + length(1_000_000) + length(80_000_000))
+    tail = rdb(magic=b"")
+    blocks = [(len(head) << 3, head), *[(100_000 << 3 | 2, b"\0")] * 10, (len(tail) << 3 | 1, tail)]
+    frame = b"\x28\xb5\x2f\xfd\x00\x58" + b"".join(word.to_bytes(3, "little") + content for word, content in blocks)
+    return b"VCS\x01\x02\x00\x01" + frame
+
+
+def test_the_whole_size_of_a_file_counts_for_its_first_bitmap(start):
+    node = holding(start, rdb(key(b"bits", bitmap(bytes(8), 30 << 20)), key(b"text", b"\0" + text(bytes(200_000)))))
+    node.options += ["--maxmemory", "10mb"]
+
+    assert node.start().call("STRLEN", "bits") == 30 << 20
+
+
 @pytest.mark.parametrize(
     ("content", "limit"),
-    [(SPARSE, "100mb"), (SPARSE, 0), (LONG_NAMES, "20mb"), (zstd_file(20_000), "20mb")],
-    ids=["bitmaps", "no maxmemory", "templates", "zstd"],
+    [(SPARSE, "100mb"), (SPARSE, 0), (LONG_NAMES, "20mb"), (zstd_file(20_000), "20mb"), (lzf_within_zstd(), "20mb")],
+    ids=["bitmaps", "no maxmemory", "templates", "zstd", "LZF"],
 )
 def test_a_small_file_cannot_take_gigabytes(start, content, limit):
     node = holding(start, content)

@@ -60,7 +60,9 @@ def test_redis_8_12_may_have_created_the_path_of_one_triplet(start, fake, monkey
 
 
 def test_a_replica_that_evicts_by_itself_may_lack_keys(fake, replica):  # noqa: F811
-    replica.call("CONFIG", "SET", "replica-ignore-maxmemory", "no", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru")
+    replica.call(
+        "CONFIG", "SET", "replica-ignore-maxmemory", "no", "maxmemory", "1gb", "maxmemory-policy", "allkeys-lru"
+    )
 
     pass_on(fake, [("PEXPIREAT", "none", 4_000_000_000_000)], replica)
 

@@ -144,7 +144,7 @@ enum CheckTool {
             let copy = try Files.cut(path, to: cut.byteCount)
             print("\(cut.success)\nThe bytes after offset \(cut.byteCount) are kept in \(copy)")
         } catch {
-            print("Failed to truncate AOF \(path): \(error)")
+            print("Failed to truncate AOF \(path): \(error). Its folder needs room for a copy of the end.")
             exit(1)
         }
     }

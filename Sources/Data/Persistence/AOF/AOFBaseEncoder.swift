@@ -175,8 +175,10 @@ public struct AOFBaseEncoder {
     /// Completes a large value.
     public mutating func end(_ value: CopiedValue) {
         value.key.withBytes { key in
-            if let stream = value.stream { commands.write(stream.state, of: key) }
-            groups?.forEach { commands.write($0, of: key) }
+            if let stream = value.stream {
+                commands.write(stream.state, of: key)
+                groups?.forEach { commands.write($0, of: key, stream.state) }
+            }
             groups = nil
             if writesProducers, let messages = value.stream?.messages { commands.write(messages, of: key) }
             end(key, expiry: value.expiry, isBlessed: value.isBlessed)
@@ -244,14 +246,18 @@ public struct AOFBaseEncoder {
         var count = count
         forEach { field, value, expiry in
             guard let expiry else { return }
-            commands.begin("HSETEX", argumentCount: 7)
-            commands.write(key)
-            commands.write("PXAT")
-            commands.write(expiry)
-            commands.write("FIELDS")
-            commands.write(1)
-            commands.write(field)
-            commands.write(value)
+            // Redis refuses a later time, so it skips the second command and keeps the field.
+            let latest = RDBVersion.latestFieldExpiry
+            for time in expiry > latest ? [latest, expiry] : [expiry] {
+                commands.begin("HSETEX", argumentCount: 7)
+                commands.write(key)
+                commands.write("PXAT")
+                commands.write(time)
+                commands.write("FIELDS")
+                commands.write(1)
+                commands.write(field)
+                commands.write(value)
+            }
             count -= 1
         }
         var index = 0

@@ -15,7 +15,7 @@ extension CommandWriter {
             return true
         }
         write(stream.state, of: key)
-        stream.forEachGroup { write($0, of: key) }
+        stream.forEachGroup { write($0, of: key, stream.state) }
     }
 
     mutating func write(_ entry: StreamEntry, of key: Bytes) {
@@ -46,14 +46,14 @@ extension CommandWriter {
         for word in ["MAXLEN", "0", "0-1", "x", "y"] { write(word) }
     }
 
-    mutating func write(_ group: StreamGroup, of key: Bytes) {
+    mutating func write(_ group: StreamGroup, of key: Bytes, _ state: StreamState) {
         begin("XGROUP", argumentCount: 6)
         write("CREATE")
         write(key)
         write(group.name)
         write(group.lastID)
         write("ENTRIESREAD")
-        write(group.entriesRead ?? -1)
+        write(min(group.entriesRead ?? -1, state.savedEntriesAdded))
         for entry in group.releasedEntries { claim(entry.id, for: key[0..<0], 0, entry.deliveryCount, group, key) }
         group.forEachConsumer { consumer in
             begin("XGROUP", argumentCount: 4)

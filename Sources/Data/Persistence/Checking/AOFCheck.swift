@@ -82,6 +82,7 @@ public struct AOFCheck {
             }
             if let text = error.text { lines.append(text) }
         }
+        let isUnderstood = start > 0 || line < walk.line || Self.beginsWithCommands(file)
         line = walk.line
         let intactByteCount = checkBlocks(file[0..<walk.intactByteCount], from: start)
         guard !hasFailed else { return nil }
@@ -99,8 +100,11 @@ public struct AOFCheck {
             lines.append("\(title) is valid")
             return nil
         }
-        guard start > 0 || Self.beginsWithCommands(file) else {
-            fail("AOF \(name) begins neither with a command nor with an RDB file, so this tool cannot repair it.")
+        guard isUnderstood else {
+            lines.append(
+                "AOF \(name) begins neither with a command nor with an RDB file, so this tool cannot repair it."
+            )
+            fail("To give up all of its content, move it away, and put an empty file in its place.")
             return nil
         }
         return cut(file, to: intactByteCount, name: name, isLast: isLast)

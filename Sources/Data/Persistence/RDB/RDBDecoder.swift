@@ -123,7 +123,7 @@ public struct RDBDecoder {
     }
 
     /// Reads the header of a string and returns the size of its encoded content. The content need not have arrived yet.
-    mutating func readStringByteCount() throws(RDBError) -> UInt64 {
+    mutating func readStringByteCount(inflated: inout UInt64) throws(RDBError) -> UInt64 {
         let start = offset
         switch try readLengthOrForm() {
         case .length(let length): return length
@@ -134,7 +134,7 @@ public struct RDBDecoder {
             case .int32: return 4
             case .compressed:
                 let blockLength = try readLength()
-                _ = try readLength()
+                inflated &+= min(try readLength(), 1 << 40)
                 return blockLength
             case nil: throw .unknownStringForm(byte, offset: start)
             }

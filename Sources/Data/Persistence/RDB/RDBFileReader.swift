@@ -22,9 +22,11 @@ public struct RDBReadingRules: Sendable {
     public var moduleNames: [String]
     /// The limit for a bitmap that becomes a string, in bytes.
     public var longestString = usualLongestString
-    /// The bytes that the values of a file may need beyond `greatestExpansion` times the bytes that were read of it.
+    /// The bytes that the values of a file may need beyond `greatestExpansion` times its size.
     /// Sparse bitmaps, shared field names and Zstandard have no such bound of their own.
     public var greatestGrowth = Int.max
+    /// The size of the file if it is known. Otherwise the bytes that were read so far count as its size.
+    public var fileByteCount = 0
 
     static let greatestExpansion = 256
     public static let usualLongestString = 512 << 20
@@ -145,7 +147,9 @@ public final class RDBFileReader {
 
     private func checkGrowth() throws(RDBFileError) {
         let needed = (frame == nil ? 0 : blockPosition + block.count) + expandedByteCount
-        guard needed - RDBReadingRules.greatestExpansion * positionInFile > rules.greatestGrowth else { return }
+        guard
+            needed - RDBReadingRules.greatestExpansion * max(positionInFile, rules.fileByteCount) > rules.greatestGrowth
+        else { return }
         throw failure(.growsTooMuch(limit: rules.greatestGrowth), at: itemStart)
     }
 
@@ -233,7 +237,9 @@ public final class RDBFileReader {
         } catch {
             throw failure(.data(error), at: error.offset)
         }
-        if let byteCount = items.expandedByteCount.take() {
+        // LZF alone stays below `greatestExpansion`, but within a frame it multiplies the frame's expansion.
+        let inflated = frame == nil ? 0 : Int(min(skipper.inflatedByteCount, 1 << 40))
+        if case let byteCount = inflated + (items.expandedByteCount.take() ?? 0), byteCount > 0 {
             expandedByteCount += byteCount
             try checkGrowth()
         }

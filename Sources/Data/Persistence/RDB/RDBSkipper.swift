@@ -13,6 +13,8 @@ struct RDBSkipper {
     private var repetitions: [UInt64] = []
     /// The number of bytes to skip before the next step.
     private var byteCount: UInt64 = 0
+    /// The sum of the plain sizes of the item's compressed strings.
+    private(set) var inflatedByteCount: UInt64 = 0
 
     init(_ layout: RDBLayout) { self.layout = layout }
 
@@ -44,7 +46,7 @@ struct RDBSkipper {
     {
         switch part {
         case .length: _ = try decoder.readLength()
-        case .string: byteCount = try decoder.readStringByteCount()
+        case .string: byteCount = try decoder.readStringByteCount(inflated: &inflatedByteCount)
         case .bytes(let count): byteCount = UInt64(count)
         case .score:
             let count = try decoder.readByte()
@@ -86,7 +88,7 @@ struct RDBSkipper {
         case 1, 2: _ = try decoder.readLength()  // An integer.
         case 3: byteCount = 4  // A float.
         case 4: byteCount = 8  // A double.
-        case 5: byteCount = try decoder.readStringByteCount()
+        case 5: byteCount = try decoder.readStringByteCount(inflated: &inflatedByteCount)
         case let kind: throw .unknownModuleItem(kind, offset: start)
         }
         return true

@@ -84,7 +84,9 @@ extension JSONCommands {
                 let isStored = try editor.set(path.query, to: new, in: &document, changedFrom: original)
                 if isStored { changed.append(index) }
                 // Redis passes on all triplets, and does not tell which of them have found or created their paths.
-                if !isStored, call.host.hasChangedPrimary, call.host.primaryMayCreatePaths { throw .command(.notStored) }
+                if !isStored, call.host.hasChangedPrimary, call.host.primaryMayCreatePaths {
+                    throw .command(.notStored)
+                }
                 dependsOnDialect = dependsOnDialect || editor.work.dependsOnDialect || !isStored
                 copies[name] = document
                 members[name, default: []].insert(path.query.member)

@@ -87,7 +87,8 @@ extension Worker {
     ) -> (consumed: Int, interruption: Interruption?) {
         executor.origin = .primary
         executor.isReplayingRedis = node.storage.mayReplicateRedis.load(ordering: .relaxed)
-        executor.primaryMayCreatePaths = executor.isReplayingRedis && !node.storage.isFromOlderRedis.load(ordering: .relaxed)
+        executor.primaryMayCreatePaths =
+            executor.isReplayingRedis && !node.storage.isFromOlderRedis.load(ordering: .relaxed)
         defer { executor.origin = .client }
         node.storage.appendOnlyFile.holdChanges()
         defer { node.storage.appendOnlyFile.releaseChanges() }

@@ -17,7 +17,7 @@ package struct DumpLoader {
 
     package init(_ name: String, into keys: KeyLoader, _ storage: Storage, _ configuration: Configuration) {
         (self.name, self.keys, self.storage) = (name, keys, storage)
-        reader = RDBFileReader(storage.readingRules(configuration))
+        reader = RDBFileReader(storage.readingRules(configuration, for: name))
     }
 
     /// Loads the whole file at the path `name`, if it exists.

@@ -93,8 +93,9 @@ extension Storage {
     }
 
     /// Returns the rules for RDB files and DUMP payloads.
-    package func readingRules(_ configuration: Configuration) -> RDBReadingRules {
+    package func readingRules(_ configuration: Configuration, for path: String? = nil) -> RDBReadingRules {
         var rules = RDBReadingRules(valueTypes: core.table.valueTypes)
+        rules.fileByteCount = path.map(Files.size) ?? 0
         rules.checksChecksum = !skipsChecksums.load(ordering: .relaxed)
         rules.acceptsNewerVersions = configuration.dumpVersionCheck == .relaxed
         rules.moduleNames = core.table.stateTypes.flatMap { $0.moduleNames }

@@ -220,7 +220,7 @@ extension Storage {
         let name = String(path.split(separator: "/").last ?? "")
         guard file >= 0 else { throw .system(SystemError("The AOF file \(name) cannot be opened")) }
         defer { close(file) }
-        let (reader, replay) = (AOFReader(readingRules(configuration)), LogReplay(self, file: name))
+        let (reader, replay) = (AOFReader(readingRules(configuration, for: path)), LogReplay(self, file: name))
         // Stores the keys of the RDB file with which the part may begin. Nil after the first command.
         var keys: KeyLoader? = KeyLoader(self, keepsExpired: true)
         var logOffset: Int64 = 0
@@ -298,8 +298,10 @@ extension Storage {
         guard isLast else { throw .text("The truncated file is not the last file: \(path)") }
         log.warning("AOF \(path) loaded anyway because aof-load-truncated is enabled")
         log.warning("Truncating the AOF \(path) at offset \(size)")
-        if let copy = try? Files.cut(path, to: size) { return log.warning("The incomplete end is kept in \(copy)") }
-        // A full disk is a common cause of an incomplete end, and must not prevent the start.
+        do { return log.warning("The incomplete end is kept in \(try Files.cut(path, to: size))") } catch {
+            // A full disk is a common cause of an incomplete end, and must not prevent the start.
+            log.warning("No copy of the incomplete end can be kept: \(error)")
+        }
         guard unsafe truncate(path, size) == 0 else { throw .system(SystemError("truncate \(path)")) }
     }
 }
