@@ -1,4 +1,6 @@
-"""A primary becomes a replica by a planned failover, which waits for long commands."""
+"""A server becomes a replica at its start, or by a planned failover, which waits for long commands."""
+
+import contextlib
 
 import pytest
 
@@ -99,3 +101,16 @@ def test_a_primary_that_becomes_a_replica_during_a_long_command_has_the_same_dat
     assert other.call("SET", "last", "v") == "OK"
     wait_for(lambda: former.call("GET", "last") == b"v", 30, what="the replica follows")
     assert cardinality(former) == cardinality(other) == 0
+
+
+def test_a_server_that_starts_as_a_replica_accepts_no_write_in_its_first_moment(start, workers):
+    primary = start("apus")
+    for _ in range(10):
+        replica = start("apus", "--replicaof", *primary.address, workers=workers, start=False).launch()
+
+        def first_answer(replica=replica):
+            with contextlib.suppress(OSError):
+                return None if (reply := replica.call("SET", "a", 1)).startswith("LOADING") else reply
+
+        assert wait_for(first_answer, every=0).startswith("READONLY")
+        replica.kill()

@@ -84,11 +84,12 @@ extension Node {
         reportLoadedSlots(savedAt: savedAt)
         reportLoadedPosition()
         storage.restoreHistory { [self] in archiver.dataWereLoaded(configuration, $0) }
-        storage.endLoading()
-        core.post(.perform { [self] in archiver.adopt($0.worker.configuration, $0) }, to: 0)
-        if let primary = configuration.primary {
-            replication.follow(SocketAddress(host: primary.host, port: primary.port))
+        // A replica has its role before it serves, or it would confirm writes that its primary then discards.
+        let primary = configuration.primary.map { SocketAddress(host: $0.host, port: $0.port) }
+        storage.endLoading { [self] executor in
+            if primary != nil { replication.switchRole(to: primary, nil, executor, asksForPromotion: false) }
         }
+        core.post(.perform { [self] in archiver.adopt($0.worker.configuration, $0) }, to: 0)
         reportReadiness(configuration)
     }
 

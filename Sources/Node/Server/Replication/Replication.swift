@@ -390,8 +390,7 @@ package final class Replication: Sendable {
 
     /// All partitions must be locked. Only the first worker may call this, because it has the connection to the present
     /// primary.
-    private func switchRole(to primary: SocketAddress?, _ nodeID: NodeID?, _ executor: Executor, asksForPromotion: Bool)
-    {
+    func switchRole(to primary: SocketAddress?, _ nodeID: NodeID?, _ executor: Executor, asksForPromotion: Bool) {
         if primary != nil { writeQuorum.beginDemotion(core) }
         let link = primary.map { PrimaryLink(to: $0, nodeID: nodeID, self, asksForPromotion: asksForPromotion) }
         let old = state.withLock { state in

@@ -79,8 +79,10 @@ extension Storage {
 
     /// Ends the restrictions that `beginLoading` has set.
     ///
-    /// - Parameter hasNewData: whether the data were replaced.
-    package func endLoading(hasNewData: Bool = true) {
+    /// - Parameters:
+    ///   - hasNewData: whether the data were replaced.
+    ///   - next: runs on the first worker with all partitions, before any client can use the data.
+    package func endLoading(hasNewData: Bool = true, then next: @escaping @Sendable (Executor) -> Void = { _ in }) {
         if hasNewData { saver.dataWereLoaded() }
         core.onFirstWorker { [self] executor in
             executor.withPartitions(core.partitions.all) {
@@ -88,6 +90,7 @@ extension Storage {
                 executor.learnConditions()
                 executor.applyExpiryMode()
                 appendOnlyFile.adopt(configuration.current, executor)
+                next(executor)
             }
         }
     }
