@@ -298,7 +298,10 @@ extension Storage {
         guard isLast else { throw .text("The truncated file is not the last file: \(path)") }
         log.warning("AOF \(path) loaded anyway because aof-load-truncated is enabled")
         log.warning("Truncating the AOF \(path) at offset \(size)")
-        do { return log.warning("The incomplete end is kept in \(try Files.cut(path, to: size))") } catch {
+        do {
+            let copy = try Files.cut(path, to: size)
+            return log.warning("The incomplete end is kept in \(copy)")
+        } catch {
             // A full disk is a common cause of an incomplete end, and must not prevent the start.
             log.warning("No copy of the incomplete end can be kept: \(error)")
         }
