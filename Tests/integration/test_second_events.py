@@ -40,6 +40,18 @@ def logs_in(cluster, user, password):
         return wire.call("AUTH", user, password) == "OK"
 
 
+def test_a_loss_is_recorded_although_the_emptied_primary_hands_over_at_once(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 1)
+    primary, replica = cluster.shard("{b}")
+    wait_for_value("OK", lambda: cluster.gateway("SET", "{b}", 1), 30)
+    restart_empty([primary, replica])
+
+    wait_for(lambda: b"cluster_state:ok" in cluster.call(primary, "CLUSTER", "INFO"), 30, every=0.001)
+    cluster.call(replica, "CLUSTER", "FAILOVER")
+
+    wait_for(lambda: "lost-data" in findings(cluster, replica) | findings(cluster, primary), 30)
+
+
 def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path):
     cluster = Recommended(start, tmp_path, 1)
     shard = cluster.shard("{b}")

@@ -47,8 +47,11 @@ package struct RecoveryWatch: Sendable {
 
     package func isFor(_ id: NodeID) -> Bool { id == node }
 
+    /// Whether the node has started without its data, and has neither served nor copied a primary since.
+    package func isBlank(in table: SharedTable) -> Bool { table[blankKey]?.value != nil }
+
     package func hasWork(in table: SharedTable) -> Bool {
-        doubtfulLoss != nil || table[blankKey]?.value != nil || table[quorumKey]?.value != nil
+        doubtfulLoss != nil || isBlank(in: table) || table[quorumKey]?.value != nil
     }
 
     /// Called at each tick while it has work.
@@ -58,7 +61,7 @@ package struct RecoveryWatch: Sendable {
             if case .replica = facts.role { changes[key] = .some(nil) }
             if case .waiting = facts.role {} else { doubtfulLoss = nil }
         }
-        if table[blankKey]?.value != nil { followBlankStart(facts, &changes) }
+        if isBlank(in: table) { followBlankStart(facts, &changes) }
         if let lowered = table.loweredQuorum(of: node) { raise(lowered, facts, &changes) }
         assert(changes.keys.allSatisfy { $0.kind == .recovery }, "no other entry changes")
         return changes

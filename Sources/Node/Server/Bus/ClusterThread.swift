@@ -257,6 +257,11 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
     /// Carries out the effects that the state machine asks for, in its order.
     func settle() {
         state.settle(at: now, into: &effects)
+        // A primary that serves without its data may hand them over before the next tick, which would hide the loss.
+        if state.myself.isPrimary, state.core.health == .ok, recoveryKeeper.isBlank(state) {
+            tendRecovery()
+            state.settle(at: now, into: &effects)
+        }
         while !effects.isEmpty {
             node.replication.writeQuorum.shardEpoch = state.shardEpoch
             publishRoster()

@@ -29,6 +29,8 @@ struct RecoveryKeeper {
         state.record(watch.blankStart, at: now)
     }
 
+    func isBlank(_ state: borrowing ClusterState) -> Bool { watch.isBlank(in: state.sharedTable) }
+
     /// - Parameter hasCopiedPrimary: whether this replica has all data of its present primary.
     mutating func tick(
         _ state: inout ClusterState,
