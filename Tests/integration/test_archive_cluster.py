@@ -1,6 +1,7 @@
 """The archive of a cluster has no gap and no half transaction, whatever happens to its shards."""
 
 import json
+import tempfile
 import time
 
 import pytest
@@ -134,14 +135,18 @@ def test_shards_that_do_not_share_their_store_get_a_finding(start):
 def test_a_slot_without_an_owner_gets_a_finding_and_an_extraction_names_the_settings(start, archive, tmp_path):
     node = form(start, archive, 3).nodes[0]
     assert node.gateway.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu") == "OK"
-    time.sleep(0.5)
     archive.catch_up()
+
+    def names_the_setting():
+        done = archive.run("extract", tempfile.mkdtemp(dir=tmp_path), "--to", "latest")
+        return 'maxmemory-policy "allkeys-lfu"' in done.stdout + done.stderr
+
+    wait_for(names_the_setting, 30, 0.2, "the keeper has uploaded the setting")
 
     node.call("CLUSTER", "DELSLOTS", 5)
 
     wait_for(lambda: "a slot has no owner" in status(node).get("archive_error", ""))
-    done = archive.run("extract", tmp_path / "backup", "--to", "latest")
-    assert 'maxmemory-policy "allkeys-lfu"' in done.stdout + done.stderr
+    assert names_the_setting()
 
 
 @pytest.mark.parametrize("is_cut", [True, False])

@@ -22,7 +22,7 @@ SAMPLES = [
 #: Commands that only Apus has.
 OWN = {"cluster|autopilot", "cluster|drain", "cluster|everywhere", "cluster|plan", "cluster|events", "cluster|subscribe-topology", "cluster|transactions", "cluster|relay", "cluster|clock", "hotkeys|sample", "cluster|unsubscribe-topology", "metrics"}
 #: Only Redis Enterprise has it.
-OWN |= {"client|maint_notifications"}
+OWN |= {"client|maint_notifications", "latency|requests", "memory|largekeys"}
 OWN |= {"cluster|contention", "cluster|place", "cluster|recovery"}
 OWN |= {"cluster|standby", "cluster|standby-batch", "cluster|standby-flush", "cluster|standby-read"}
 #: Redis and Valkey have these only in Sentinel mode. test_sentinel.py compares their replies.

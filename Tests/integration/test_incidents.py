@@ -57,6 +57,8 @@ def test_on_a_healthy_cluster_nothing_fires_and_no_tool_is_ranked(start, tmp_pat
     shop.wait_for_roll()
     shop.store("value")
     wait_for(lambda: {each["kind"] for each in findings("--node", shop.nodes[0], *shop.login)} <= OF_THE_MACHINE, 30)
+    # A new archive is `starting` for some seconds, which the alert outwaits, but this test would take for lasting.
+    wait_for(lambda: all(b"archive_status:ok" in shop.call(node, "INFO", "archive") for node in shop.nodes), 40)
 
     with (
         Repeater(lambda _: (scrape(shop, shop.nodes[0]), time.sleep(0.1))),
