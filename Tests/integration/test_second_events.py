@@ -49,7 +49,7 @@ def test_a_loss_is_recorded_although_the_emptied_primary_hands_over_at_once(star
     wait_for(lambda: b"cluster_state:ok" in cluster.call(primary, "CLUSTER", "INFO"), 30, every=0.001)
     cluster.call(replica, "CLUSTER", "FAILOVER")
 
-    wait_for(lambda: "lost-data" in findings(cluster, replica) | findings(cluster, primary), 30)
+    wait_for(lambda: "lost-data" in findings(cluster, replica) + findings(cluster, primary), 30)
 
 
 def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path):

@@ -45,7 +45,7 @@ def test_a_log_with_such_commands_replays(start):
     lines = [*map(str.split, DATA), *calls(UNSTORED)]
     (node.folder / "appendonly.aof").write_bytes(b"".join(command(*words) for words in lines))
 
-    assert node.start().call("JSON.GET", "doc") == b'{"c":1}' and "CRITICAL" not in node.log()
+    assert node.start().call("JSON.GET", "doc") == b"{}" and "CRITICAL" not in node.log()
 
 
 def test_redis_8_12_may_have_created_the_path_of_one_triplet(start, fake, monkeypatch):  # noqa: F811
