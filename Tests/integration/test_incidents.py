@@ -191,7 +191,7 @@ def test_leaked_connections(shop, tmp_path):
         wire.call("CLIENT", "SETNAME", "billing")
         while int(shop.call(node, "INFO", "clients").split(b"connected_clients:")[1].split()[0]) < 184:
             stack.enter_context(shop.wire(node, node.gateway_port)).call("CLIENT", "SETNAME", "billing")
-        found = finding(shop, "many-clients", 'come from 127.0.0.1 (name "billing", user "admin")')
+        finding(shop, "many-clients", 'come from 127.0.0.1 (name "billing", user "admin")')
         assert "ApusNearClientLimit" in alerts(shop, tmp_path, node)
         group = top(shop)["activity"]["connections"][0]
         assert (group["name"], group["count"] > 150, group["memoryBytes"] > 150_000) == ("billing", True, True)

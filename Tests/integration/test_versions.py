@@ -32,8 +32,8 @@ def test_the_changelog_begins_with_the_version():
 def test_no_package_or_manifest_has_a_version_of_its_own():
     """./package takes the version from the program, and the manifests take their image from the user."""
     pattern = r"(apus[-_: (]+v?|version: \"?|tag )[0-9]+\.[0-9]+\.[0-9]+"
-    paths = ["package", "test", "run", "packaging", "deploy", "README*", "docs/install.md", "docs/tutorial.md", "docs/kubernetes.md",
-             "docs/library.md"]
+    paths = ["package", "test", "run", "packaging", "deploy", "README*"]
+    paths += [f"docs/{page}.md" for page in ("install", "tutorial", "kubernetes", "library")]
     # Helm requires a version of the chart itself, which says nothing about the program.
     paths.append(":!deploy/helm/apus/Chart.yaml")
     assert "appVersion" not in (ROOT / "deploy/helm/apus/Chart.yaml").read_text()
