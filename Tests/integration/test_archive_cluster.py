@@ -139,7 +139,7 @@ def test_a_slot_without_an_owner_gets_a_finding_and_an_extraction_names_the_sett
 
     def names_the_setting():
         done = archive.run("extract", tempfile.mkdtemp(dir=tmp_path), "--to", "latest")
-        return 'maxmemory-policy "allkeys-lfu"' in done.stdout + done.stderr
+        return "CONFIG SET maxmemory-policy allkeys-lfu`" in done.stdout + done.stderr
 
     wait_for(names_the_setting, 30, 0.2, "the keeper has uploaded the setting")
 

@@ -253,7 +253,7 @@ def test_the_plan_warns_of_missing_objects_and_tells_the_age(start, tmp_path, mo
     monkeypatch.setenv("LD_PRELOAD", clock.environment["LD_PRELOAD"])
     cluster = Recommended(start, tmp_path, 0)
     cluster.store("old")
-    early = cluster.archive.objects("log")
+    early, bases = cluster.archive.objects("log"), cluster.archive.objects("base")
     cluster.store("missing")
     missing = set(cluster.archive.objects("log")).difference(early)
     cluster.store("new")
@@ -268,7 +268,8 @@ def test_the_plan_warns_of_missing_objects_and_tells_the_age(start, tmp_path, mo
             node.start()
         wait_for((cluster.archive.path / "inventory").exists, 30)
     kill(*cluster.nodes)
-    for path in missing:
+    # A node that has restarted may have uploaded a base, which would bridge the gap.
+    for path in missing | set(cluster.archive.objects("base")).difference(bases):
         path.unlink()
     clock.set(3 * 3600)
     cluster.start_all()

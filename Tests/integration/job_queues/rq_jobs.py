@@ -23,7 +23,8 @@ def count(name: str, failure_count: int = 0) -> int:
 
 
 def main() -> None:
-    connection = Redis.from_url(sys.argv[1])
+    # As the manual advises: the gateway may hold a command through a failover for longer than redis-py's five seconds.
+    connection = Redis.from_url(sys.argv[1], socket_timeout=35)
     single, high, low = (rq.Queue(name, connection) for name in ("single", "high", "low"))
     # The worker of one queue takes its jobs with BLMOVE, and that of two with BLPOP.
     worker = [sys.executable, "-m", "rq.cli", "worker", "--quiet", "--url", sys.argv[1]]
