@@ -2,7 +2,7 @@
 
 package enum Product {
     package static let name = "Apus"
-    package static let version = "1.3.0"
+    package static let version = "1.4.0"
     /// The Redis version that this server follows, unless `compatible-version` is set.
     package static let compatibleVersion = "7.2.4"
     /// The Redis version that this server writes into the header of its RDB files.
