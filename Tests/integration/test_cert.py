@@ -147,7 +147,7 @@ def test_a_certificate_made_by_hand_keeps_its_subject_and_ends_with_its_authorit
     node = f"{request} -subj /CN=member -keyout node.key -out node.crt -CA ca.crt -CAkey ca.key -addext subjectAltName="
     openssl(tmp_path, node + "DNS:a.test")
 
-    assert re.search("(?s)lasts (29|30) days.*the authority ends", apus("cert", tmp_path))
+    assert re.search("(?s)lasts (29|30) days.*the CA certificate expires", apus("cert", tmp_path))
     assert "member" in openssl(tmp_path, "x509 -in node.crt -noout -subject").stdout and hosts(tmp_path) == {"a.test"}
 
     openssl(tmp_path, node + "URI:spiffe://shop/node")

@@ -62,8 +62,8 @@ def test_each_failure_of_tls_has_its_own_message(secure, authority, tmp_path):
     certificate, key = other.files("client")
 
     assert "answers like a TLS server" in failure(secure)
-    assert "not signed by a trusted authority" in failure(secure, *other.tool_options())
-    assert "not signed by a trusted authority" in failure(f"rediss://{address(secure)}")
+    assert "not signed by a trusted CA" in failure(secure, *other.tool_options())
+    assert "not signed by a trusted CA" in failure(f"rediss://{address(secure)}")
     assert "needs a client certificate" in failure(secure, "--cacert", authority.file)
     assert "refuses the client cert" in failure(secure, "--cacert", authority.file, "--cert", certificate, "--key", key)
     assert "cluster bus" in failure(secure.port + 10000, *authority.tool_options())

@@ -1,4 +1,4 @@
-// How many databases a node has. Without `cluster-databases`, the ordinary port of a cluster has one, as in Redis
+// How many databases a node has. Without `cluster-databases`, the cluster port of a cluster has one, as in Redis
 // Cluster, and the gateway has 16, as one server.
 
 internal import ApusProtocol
@@ -34,7 +34,7 @@ extension Configuration {
 }
 
 extension Kind where Value == Int? {
-    /// CONFIG GET shows the count of the ordinary port.
+    /// CONFIG GET shows the count of the cluster port.
     static var databaseCount: Kind {
         let number = Kind<Int>.integer(1...1024)
         return Kind({ text throws(Refusal) in try number.read([text], 1) }, show: { number.show($0 ?? 1) }).accepting(

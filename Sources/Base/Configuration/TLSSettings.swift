@@ -85,9 +85,9 @@ extension Directive {
         Directive("tls-auto-reload-interval", \.tls.reloadSeconds, .time(in: .seconds))
             .meaning("The seconds between checks for new certificate files; 0 means never."),
         Directive("tls-ca-cert-dir", \.tls.authorityFolder, .text(), .reloads)
-            .meaning("A folder with the certificates of trusted authorities."),
+            .meaning("A folder with the certificates of trusted CAs."),
         Directive("tls-ca-cert-file", \.tls.authorityFile, .text(), .reloads)
-            .meaning("A file with the certificates of trusted authorities."),
+            .meaning("A file with the certificates of trusted CAs."),
         Directive("tls-cert-file", \.tls.server.certificateFile, .text(), .reloads)
             .meaning("The certificate of this server."),
         Directive("tls-key-file", \.tls.server.keyFile, .text(), .reloads)

@@ -84,7 +84,7 @@ extension Metric {
         gauge("tls_client_cert_expires_in_seconds", in: .seconds, "The time until it expires.") {
             $0.certificates.client.secondsLeft
         }
-        text("tls_ca_cert_serial", "The serial of the authority's certificate.") { $0.certificates.authority.serial }
+        text("tls_ca_cert_serial", "The serial of the CA certificate.") { $0.certificates.authority.serial }
         gauge("tls_ca_cert_expires_in_seconds", in: .seconds, "The time until it expires.") {
             $0.certificates.authority.secondsLeft
         }

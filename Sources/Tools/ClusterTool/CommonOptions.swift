@@ -35,7 +35,7 @@ struct CommonOptions: ParsableArguments {
     var tls = false
 
     @Option(
-        help: .init("The authority that has signed the certificates of the nodes.", valueName: "file"),
+        help: .init("The CA that has signed the certificates of the nodes.", valueName: "file"),
         completion: .file()
     )
     var cacert: String?

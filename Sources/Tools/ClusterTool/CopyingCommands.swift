@@ -135,7 +135,7 @@ struct Import: ClusterCommand {
         )
         var sourceUser: String?
         @Option(help: .init("A file with the password.", valueName: "file")) var sourcePasswordFile: String?
-        @Option(help: .init("Connect with TLS, and trust this authority.", valueName: "file")) var sourceCacert: String?
+        @Option(help: .init("Connect with TLS, and trust this CA.", valueName: "file")) var sourceCacert: String?
         @Option(help: .init("The certificate of this client.", valueName: "file")) var sourceCert: String?
         @Option(help: .init("The private key of this client.", valueName: "file")) var sourceKey: String?
         @Flag(help: "Check the host name in each certificate.") var sourceVerifyHostname = false

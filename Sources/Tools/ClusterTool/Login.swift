@@ -44,7 +44,7 @@ struct Login {
         access.password = given ?? url?.password ?? inherited
         if !urls.contains(where: \.usesTLS), cacert == nil {
             guard tls || verifiesHostname || cert != nil || key != nil || sni != nil else { return access }
-            throw ValidationError("TLS needs the authority's certificate (--cacert or --source-cacert), or rediss://.")
+            throw ValidationError("TLS needs the CA certificate (--cacert or --source-cacert), or rediss://.")
         }
         // Anyone can get a certificate from the authorities of the system, so only its name proves something.
         access.serverName = sni

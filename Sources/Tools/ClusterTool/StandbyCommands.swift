@@ -17,7 +17,7 @@ struct Switch: ClusterCommand {
         @Option(help: .init("The ACL user.", valueName: "user")) var toUser: String?
         @Option(help: .init("A file with the password; also $APUS_TO_PASSWORD.", valueName: "file")) var toPasswordFile:
             String?
-        @Option(help: .init("The authority of its certificates.", valueName: "file")) var toCacert: String?
+        @Option(help: .init("The CA of its certificates.", valueName: "file")) var toCacert: String?
         @Option(help: .init("The certificate of this client.", valueName: "file")) var toCert: String?
         @Option(help: .init("The private key of this client.", valueName: "file")) var toKey: String?
 

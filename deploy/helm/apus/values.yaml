@@ -50,7 +50,7 @@ gateway:
 # Only the nodes reach the cluster bus. The lists have the form of `from` in a NetworkPolicy, but an empty one admits nobody.
 networkPolicy:
   enabled: false
-  # These reach the gateway and the ordinary port. The default is all pods of the namespace.
+  # These reach the gateway and the cluster port. The default is all pods of the namespace.
   clients: [{podSelector: {}}]
   # These reach the metrics and the console.
   monitors: [{podSelector: {}}]

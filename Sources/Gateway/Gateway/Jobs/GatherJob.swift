@@ -27,7 +27,7 @@ package enum GatherScope {
     case shares
     /// The same, but the replicas that are known to stall are not asked.
     case quickShares
-    /// One member answers as on its ordinary port.
+    /// One member answers as on its cluster port.
     case ordinary(NodeID)
 }
 

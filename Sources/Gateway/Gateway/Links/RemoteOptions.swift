@@ -21,7 +21,7 @@ struct RemoteOptions: Equatable {
     var isRepeated = false
     /// Whether a command about the whole cluster answers with this node's share.
     var wantsShare = false
-    /// Whether the commands run as on the ordinary port. This cannot be taken back.
+    /// Whether the commands run as on the cluster port. This cannot be taken back.
     var isOrdinary = false
     /// The number of the client's command, if the requests are parts of a single one. The logs join them by it.
     var commandNumber: UInt32?

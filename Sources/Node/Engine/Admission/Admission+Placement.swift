@@ -12,7 +12,7 @@ extension Admission {
         return isRefused ? CommandRefusal(.loading, text) : nil
     }
 
-    /// KEYS, FLUSHDB and their kin work on the ordinary port, so that an operator can see and remove such keys.
+    /// KEYS, FLUSHDB and their kin work on the cluster port, so that an operator can see and remove such keys.
     func isMisplaced(_ command: Command, _ arguments: Arguments, in database: Int) -> Bool {
         var isAny = command.coversDatabase && executor.isRouted && isMisplaced(database)
         command.forEachPlacedKey(in: arguments, selected: database) { isAny = isAny || isMisplaced($1) }

@@ -31,7 +31,7 @@ extension Admission {
             ? CommandRefusal(.wrongContext, "ERR The recovery has ended on this node") : nil
     }
 
-    /// SCAN and its kin work on the ordinary port, where they concern only this node.
+    /// SCAN and its kin work on the cluster port, where they concern only this node.
     func usesRecoveringSlot(_ command: Command, _ arguments: Arguments, in database: Int) -> Bool {
         var isAny = command.traits.contains(.empties) || command.usesWholeKeyspace(arguments) && executor.isRouted
         executor.placement.forEachSlot(of: command, arguments, in: database) {

@@ -131,7 +131,7 @@ extension Worker: GatewayHost {
         var profile = ClientProfile(peer: client.peer, local: client.local)
         profile.name = client.name
         profile.clientID = client.callerID
-        // The gateway may have TLS although the ordinary port has not, or the other way round.
+        // The gateway may have TLS although the cluster port has not, or the other way round.
         profile.usesTLS = configuration.port == 0 || client.view.usesTLS && configuration.tls.port != 0
         profile.database = client.database
         profile.version = client.version

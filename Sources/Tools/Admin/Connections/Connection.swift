@@ -169,7 +169,7 @@ package final class Connection: @unchecked Sendable {
         self.database = database
     }
 
-    /// Opens the databases of the gateway on the ordinary port. Other servers have none, and may refuse this.
+    /// Opens the databases of the gateway on the cluster port. Other servers have none, and may refuse this.
     func useGatewayDatabases() throws { _ = try attempt("CLIENT", "CAPA", "databases") }
 
     /// Returns the fields of INFO.

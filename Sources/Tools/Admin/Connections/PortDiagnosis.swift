@@ -50,7 +50,7 @@ struct PortDiagnosis {
         if let problem = transport.certificateProblem {
             let (subject, reason) = ("The certificate of \(address)", "(certificate verify failed: \(problem.text))")
             return switch problem.kind {
-            case .authority: "\(subject) is not signed by a trusted authority \(reason). Name its CA with --cacert."
+            case .authority: "\(subject) is not signed by a trusted CA \(reason). Name its CA with --cacert."
             case .name: "\(subject) is not for the host name \(access.serverName ?? address.host) \(reason)."
             case .time: "\(subject) is not valid at this time \(reason). Renew it, or check the clock."
             case .other: "\(subject) is invalid \(reason)."
@@ -63,7 +63,7 @@ struct PortDiagnosis {
         if alert == "certificate required" || alert == "handshake failure" {
             return "\(address) needs a client certificate (\(alert)). Name one with --cert and --key."
         }
-        return "\(address) refuses the client certificate (\(alert)). It must be valid, and signed by the authority in "
+        return "\(address) refuses the client certificate (\(alert)). It must be valid, and signed by the CA in "
             + "the node's `tls-ca-cert-file`."
     }
 

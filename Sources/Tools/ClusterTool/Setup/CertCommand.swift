@@ -20,7 +20,7 @@ struct Cert: ParsableCommand {
     var tlsHost: [String] = []
     @Option(help: .init("A name or IP address to take out. It may be repeated.", valueName: "host"))
     var removeHost: [String] = []
-    @Option(help: .init("The key of the authority. (default: ca.key in the folder)", valueName: "file"))
+    @Option(help: .init("The key of the CA. (default: ca.key in the folder)", valueName: "file"))
     var caKey: String?
     @Option(help: "How long the certificate lasts.") var days = Cert.longestDays
 
@@ -48,7 +48,7 @@ struct Cert: ParsableCommand {
         let days = min(days, authority.remainingDays)
         guard days > 0 else {
             throw AdminError(
-                "\(authorityPath) is at its end. security.md in the manual says how to replace the authority."
+                "\(authorityPath) has expired. security.md in the manual says how to replace the CA."
             )
         }
         let (resolved, unresolved) = added.resolved()
@@ -58,7 +58,7 @@ struct Cert: ParsableCommand {
         try Self.replace(path, with: renewed.text())
         print("Wrote \(path), which lasts \(counted(days, "day")).")
         Self.report(hosts, unresolved: unresolved)
-        if days < self.days { print("Warning: the authority ends then. security.md says how to replace it.") }
+        if days < self.days { print("Warning: the CA certificate expires then. security.md says how to replace it.") }
         print("Copy node.crt to the same path on each machine. \(reloadAdvice)")
     }
 

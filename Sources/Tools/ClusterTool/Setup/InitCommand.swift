@@ -39,7 +39,7 @@ struct Init: ParsableCommand {
     var cacheDatabases: String?
     @Option(help: .init("The continuous backup: file:///folder or s3://bucket/prefix.", valueName: "url"))
     var archiveUrl: String?
-    @Flag(help: "Encrypt all connections, with certificates of a new authority.") var tls = false
+    @Flag(help: "Encrypt all connections, with certificates of a new CA.") var tls = false
     @Option(
         help: .init(
             "A name or IP address of a node or a load balancer, besides the seeds. It may be repeated.",
