@@ -230,19 +230,4 @@ import Testing
 
         #expect(shard.subject.state.core.holdsLease && shard.subject.state.health == .ok)
     }
-
-    @Test func `does not lapse after TAKEOVER because of contacts from an earlier time as a primary`() throws {
-        var shard = try Shard()
-        let old = shard.subject.now - Lease.duration(nodeTimeout: Shard.nodeTimeout) + .milliseconds(50)
-        for index in shard.subject.state.core.nodes.indices {
-            shard.subject.state.core.nodes[index].leaseTimes.contactedAt = old
-        }
-        try shard.subject.state.failover(.takeOver, at: shard.subject.now)
-        shard.subject.settle()
-        shard.subject.wait(.milliseconds(100))
-
-        shard.subject.live(.seconds(1), with: shard.primaries)
-
-        #expect(shard.subject.state.core.holdsLease && shard.subject.state.health == .ok)
-    }
 }

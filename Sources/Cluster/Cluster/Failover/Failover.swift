@@ -288,9 +288,6 @@ struct Failover: Sendable {
         case .takeOver:
             core.log(.notice, "An administrator makes this node replace node \(core.nodes[primary].id) without a vote")
             _ = core.bumpEpochWithoutConsensus()
-            // Contacts from an earlier time as a primary could give a lease that ends at once. Clients would then have
-            // to wait for the rejoin delay.
-            for index in core.nodes.indices { core.nodes[index].leaseTimes.contactedAt = nil }
             takeOver(from: primary, &lease, &core)
             RollExchange.overrule(includesSilent: true, &lease, &core)
         case .force:
