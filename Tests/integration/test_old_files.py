@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import subprocess
 import time
 
 import pytest
@@ -10,7 +11,7 @@ import tool
 from advice import Shop, covers
 from archives import Archive, apus
 from fleets import Fleet
-from nodes import preloading
+from nodes import APUS, preloading
 from standbys import form
 from wire import Null, wait_for, wait_for_value
 
@@ -120,6 +121,30 @@ def test_without_an_archive_a_shard_keeps_its_old_files_and_reports_the_loss(sta
     tool.run("recover", "--node", node, "--without-data", "--yes")
     assert node.call("GET", "k") == b"old"
     wait_for(lambda: "lost-data" not in node.info()["cluster_findings"], 30)
+
+
+@pytest.mark.parametrize("failed_starts", [0, 2])
+def test_a_repair_that_cuts_synced_changes_is_a_loss(start, failed_starts):
+    options = ("--cluster-autopilot-replicas", 0, "--appendonly", "yes", "--appendfsync", "always")
+    fleet = Fleet(start, 1, *options, seed_count=1)
+    fleet.add(1)
+    fleet.wait_for_shape(1)
+    (node,) = fleet.nodes
+    for value in ("old", "INTACT", "new"):
+        assert node.call("SET", "k", value) == "OK"
+    wait_for_note(node)
+    node.kill()
+    increment(node).write_bytes(increment(node).read_bytes().replace(b"INTACT", b"BROKEN"))
+    for _ in range(failed_starts):
+        node.launch()
+        assert node.wait() == 1
+    manifest = node.folder / "appendonlydir/appendonly.aof.manifest"
+    subprocess.run([APUS[0], "check", "aof", "--fix", manifest], input=b"y\n", check=True)
+
+    node.start()
+
+    wait_for_value(b"old", lambda: node.call("GET", "k"), 30)
+    wait_for(lambda: "lost-data" in node.info()["cluster_findings"], 30)
 
 
 @pytest.mark.parametrize("is_on", ["yes", "no"])

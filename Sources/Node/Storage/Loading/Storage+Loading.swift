@@ -39,10 +39,9 @@ extension Storage {
     /// Loads the data when the server starts. Thread: `loading`.
     package func loadAtStart(_ configuration: Configuration) throws(LoadingFailure) {
         try loadManifest()
-        // The start has compared the files with this note, and the loading may cut them or begin new ones.
-        Files.remove(appendOnlyFile.syncedEndPath)
         guard !configuration.isAppendOnly else { return try loadAppendOnlyFile(configuration) }
         try loadDump(configuration)
+        Files.remove(appendOnlyFile.syncedEndPath)
         adoptLoadedShard()
     }
 

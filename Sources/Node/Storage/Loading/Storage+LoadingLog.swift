@@ -32,6 +32,8 @@ extension Storage {
             try loadParts(configuration)
             adoptLoadedShard()
         }
+        // A failed loading keeps the note, so that the next start notices if a repair has cut synced changes.
+        Files.remove(log.syncedEndPath)
         try continueLastPart(isNew: isNew)
         // The manifest names the linked file, so the old path can be removed.
         if hasOldFile { Files.remove("\(configuration.directory)/\(configuration.appendFileName)") }
@@ -94,6 +96,7 @@ extension Storage {
             isLinked = unsafe link(oldPath, newPath) == 0
         }
         if manifest.base == nil {
+            Files.remove(log.syncedEndPath)  // The note describes another log.
             log.manifest.withLock { manifest in
                 let first = manifest.increments.first ?? manifest.addIncrement(for: log.fileName)
                 manifest.replaceBase(with: AOFManifest.Part(name: name, sequence: 1), before: first)
