@@ -20,7 +20,7 @@ extension Directive {
         case "client-default-resp", "debug-context", "enable-debug-assert", "use-exit-on-panic":
             "it only serves the tests of other servers"
         case "cluster-compatibility-sample-ratio": "Apus does not count the commands that a cluster would refuse"
-        case "cluster-config-save-behavior": "a node that cannot save nodes.conf always ends, so it never votes twice"
+        case "cluster-config-save-behavior": "a node that cannot save nodes.conf gives no votes until it can"
         case "cluster-message-gossip-perc": "gossip is chosen by its news, and cluster-heartbeat-bandwidth limits it"
         case "cluster-replica-priority": "the replica with the most data asks for votes first"
         case "crash-memcheck-enabled": "a crash report does not test the memory, which other threads still use"

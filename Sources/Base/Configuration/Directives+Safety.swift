@@ -35,7 +35,7 @@ extension Directive {
         )
         .meaning("Lets a replica answer reads while it has no link to its primary."),
         Directive("replica-write-quorum", \.configuredWriteQuorum, .integer(int32))
-            .meaning("The number of replicas that must have a write before the client gets its reply."),
+            .meaning("The number of replicas that must have a write before its reply, except in `cache-databases`."),
         Directive(
             "replica-write-quorum-timeout",
             \.replicaWriteQuorumMilliseconds,

@@ -120,7 +120,7 @@ extension Directive {
 
     static let limits: [Directive] = [
         Directive("maxclients", \.maxClients, .integer(1...Int(UInt32.max)))
-            .meaning("The greatest number of connected clients."),
+            .meaning("The greatest number of connected clients. Replicas and administrators get in beyond it."),
         Directive("maxclients-reserved", \.reservedClientCount, .integer(0...Int(UInt32.max)))
             .meaning(
                 "The last places of `maxclients`, which only clients from `priority-subnets` get, if that is set."
@@ -142,7 +142,7 @@ extension Directive {
         Directive("maxmemory", \.maxMemory, .memory(stored: Longest.size))
             .meaning("The memory above which keys are evicted or writes are refused; 0 means no limit."),
         Directive("maxmemory-policy", \.maxMemoryPolicy, .choice)
-            .meaning("Which keys are evicted at `maxmemory`; `noeviction` refuses writes instead."),
+            .meaning("Which keys are evicted at `maxmemory` or `database-maxmemory`; `noeviction` refuses writes."),
         Directive("noeviction-databases", \.protectedDatabases, .databases(in: 0..<1 << 31))
             .meaning("The databases whose keys are never evicted, under any policy."),
         Directive("database-maxmemory", \.databaseLimits, .databaseLimits)
@@ -186,7 +186,7 @@ extension Directive {
 
     static let keyspace: [Directive] = [
         Directive("databases", \.databases, .integer(1...Int(Int32.max)), .immutable)
-            .meaning("The number of databases outside cluster mode."),
+            .meaning("The number of databases outside cluster mode. A value below 16 also limits the gateway."),
         Directive("active-expire-effort", \.activeExpireEffort, .integer(1...10))
             .meaning("How much CPU is spent on removing expired keys early."),
         Directive("disable-thp", \.avoidsHugePages, .boolean, .immutable)

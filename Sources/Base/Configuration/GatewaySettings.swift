@@ -29,7 +29,7 @@ extension Directive {
         Directive("gateway-tls-port", \.tls.gatewayPort, .integer(0...65535))
             .meaning("The same for clients that use TLS; 0 turns it off."),
         Directive("gateway-timeout", \.gateway.timeoutMilliseconds, .time(in: .milliseconds))
-            .meaning("The milliseconds for which a command on the gateway waits for a primary."),
+            .meaning("The milliseconds for which a command on the gateway waits for a primary, except in a cache."),
         Directive("gateway-drain-timeout", \.gateway.drainSeconds, .time(in: .seconds, 0...3600))
             .meaning("The seconds that the clients of the gateway get to leave a node that shuts down or is drained."),
         Directive("gateway-consistency", \.gateway.consistency, .choice)

@@ -16,7 +16,7 @@ extension TLSSettings {
 extension Directive {
     static let http: [Directive] = [
         Directive("http-port", \.http.port, .integer(0...65535), .immutable)
-            .meaning("The port of the console, `/metrics`, `/healthz` and `/readyz`; 0 turns it off."),
+            .meaning("The port of the console, `/metrics`, `/healthz`, `/readyz` and `/writable`; 0 turns it off."),
         Directive("http-bind", \.http.binds, .addresses, .immutable)
             .meaning("The addresses on which `http-port` listens, written as for `bind`."),
         Directive("http-hosts", \.http.hosts, .addresses)

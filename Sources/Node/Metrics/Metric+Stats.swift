@@ -58,7 +58,7 @@ extension Metric {
         counter("expired_subkeys", "The same under the name that Redis uses; only with `compatible-version 8.8`.") {
             $0.followsRedis88 ? $0.partitions.expiredFieldCount : nil
         }
-        counter("evicted_keys", "Keys that were evicted for `maxmemory`.") { $0.partitions.evictedCount }
+        counter("evicted_keys", "Keys that were evicted at a memory limit.") { $0.partitions.evictedCount }
             .exported(as: "redis_evicted_keys_total")
         gauge("blessed_keys", "Keys that BLESS protects from eviction.") { $0.partitions.blessedCount }
         counter("evicted_clients", "Clients that were closed for their memory.") { $0.sum(\.counters.evicted) }
