@@ -109,7 +109,7 @@ package final class Connection: @unchecked Sendable {
             let replies = try withLink {
                 try $0.pipeline(relayTarget == nil ? requests : requests.map(relayed), byteLimit: replyByteLimit)
             }
-            if let error = replies.first?.error, ErrorKind(error) == .silentNode {
+            if let error = replies.first(where: { $0.errorKind == .silentNode })?.error {
                 throw AdminError(
                     "\(error.drop { $0 != " " }.dropFirst()), says the gateway at \(address).",
                     cause: .connection
