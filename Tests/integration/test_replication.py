@@ -323,6 +323,21 @@ def test_a_replica_saves_one_moment_of_the_stream_and_continues_there(start, wor
 
 
 @pytest.mark.apus_only
+def test_a_restarted_replica_does_not_replay_what_a_reload_has_discarded(start, workers):
+    primary, replica = connected_nodes(start, workers)
+    for value, words in (("saved", ["SAVE"]), ("discarded", ["DEBUG", "RELOAD", "NOSAVE"])):
+        primary.call("SET", "k", value)
+        wait_for_replica(replica, primary)
+        assert primary.call(*words) == replica.call(*words) == "OK"
+
+    replica.kill()
+    replica.start().call("REPLICAOF", "127.0.0.1", primary.port)
+    wait_for_replica(replica, primary)
+
+    assert replica.call("GET", "k") == primary.call("GET", "k") == b"saved"
+
+
+@pytest.mark.apus_only
 def test_a_replica_authenticates_and_announces_another_address(start):
     primary = start("apus", "--repl-diskless-sync-delay", 0, "--user", "copier", "on", ">secret", "+@all")
     options = ["--primaryuser", "copier", "--primaryauth", "secret", "--replica-announce-ip", "10.1.2.3", "--replica-announce-port", 99]

@@ -95,7 +95,7 @@ extension DebugCommands {
                 node.log.warning("\(error)")
                 reply = "-ERR \(failure)\r\n"
             }
-            if !isUnchanged { node.storage.changeLog.noteUnloggedChange() }
+            if !isUnchanged { node.storage.changeLog.noteReload() }
             node.storage.endLoading()
             node.core.post(.perform { node.archiver.adopt($0.worker.configuration, $0) }, to: 0)
             node.core.post(.answer(ticket, Array(reply.utf8)), to: ticket.worker)

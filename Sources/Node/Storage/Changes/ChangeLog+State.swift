@@ -32,6 +32,8 @@ extension ChangeLog {
         /// The record of the `ReplaySettings`.
         var settingsRecord: [UInt8]?
         var unlogged = UnloggedChanges()
+        /// No replica may continue the history before this offset.
+        var reloadOffset: Int64 = 0
         var caches: DatabaseMask = []
         var filing = PositionFiling()
 

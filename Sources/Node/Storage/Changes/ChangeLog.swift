@@ -334,6 +334,12 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         state.withLock { if $0.followsPrimary { noteLocalChange(&$0) } else { breakTimeline(&$0) } }
     }
 
+    /// A file has replaced the data. A replica that is further behind would replay changes that this node has discarded.
+    package func noteReload() {
+        state.withLock { $0.reloadOffset = $0.end }
+        noteUnloggedChange()
+    }
+
     package func noteLocalChange() { state.withLock { if $0.followsPrimary { noteLocalChange(&$0) } } }
 
     /// The loaded files have changes that their history lacks. The role of this node is still open.
@@ -399,7 +405,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     /// - Returns: the current replication ID; nil if the replica needs a snapshot instead.
     package func addReader(_ id: Int64, continuing history: String, from offset: Int64, worker: Int) -> String? {
         let present = state.withLock { state -> String? in
-            let start = state.blocks.first?.start ?? state.end
+            let start = max(state.blocks.first?.start ?? state.end, state.reloadOffset)
             guard state.isKept, state.history.continues(history, from: offset), offset >= start, offset <= state.end
             else { return nil }
             state.readers[id] = offset
@@ -480,7 +486,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
             if snapshot != nil || state.end != offset { state.marker?.didJump(from: state.end, to: offset) }
             state.filing.mayOweRecord = true
             if let snapshot {
-                (state.blocks, state.history) = ([], ReplicationHistory(id: id))
+                (state.blocks, state.history, state.reloadOffset) = ([], ReplicationHistory(id: id), 0)
                 (state.readers, state.database) = ([:], snapshot.streamDatabase)
                 state.unlogged.clear()
                 if snapshot.position.offset == offset { state.marker?.didCopy(snapshot.position, in: state.history) }
