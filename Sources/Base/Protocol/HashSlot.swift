@@ -13,12 +13,15 @@ public let slotCount = 16384
 /// - Returns: `0 ..< slotCount`.
 /// - Complexity: O(*n*) in the length of the key.
 /// - Source: Redis Cluster specification, “Hash tags”. The cases in `HashSlotTests` were checked against Redis 7.0.
-public func hashSlot(of key: Bytes) -> Int {
+public func hashSlot(of key: Bytes) -> Int { Int(crc16(hashedPart(of: key))) % slotCount }
+
+@inline(__always)
+private func hashedPart(of key: Bytes) -> Bytes {
     guard let open = firstOffset(of: UInt8(ascii: "{"), in: key, from: 0),
         let close = firstOffset(of: UInt8(ascii: "}"), in: key, from: open + 1),
         close > open + 1
-    else { return Int(crc16(key)) % slotCount }
-    return Int(crc16(key[open + 1..<close])) % slotCount
+    else { return key }
+    return key[open + 1..<close]
 }
 
 private func firstOffset(of byte: UInt8, in bytes: Bytes, from start: Int) -> Int? {
@@ -31,6 +34,7 @@ private func firstOffset(of byte: UInt8, in bytes: Bytes, from start: Int) -> In
 /// One table lookup per byte would be a chain of dependent loads of about five cycles each. With eight tables, eight
 /// lookups run in parallel. Table *k* contains the checksum of each byte followed by *k* zero bytes ("slicing by
 /// eight", Kounavis and Berry 2005).
+@inline(__always)
 func crc16(_ bytes: Bytes) -> UInt16 {
     let tables = CRC16Tables.shared
     var crc: UInt16 = 0
