@@ -324,7 +324,7 @@ def test_a_replica_saves_one_moment_of_the_stream_and_continues_there(start, wor
 
 @pytest.mark.apus_only
 def test_a_restarted_replica_does_not_replay_what_a_reload_has_discarded(start, workers):
-    primary, replica = connected_nodes(start, workers)
+    primary, replica = connected_nodes(start, workers, "--enable-debug-command", "yes")
     for value, words in (("saved", ["SAVE"]), ("discarded", ["DEBUG", "RELOAD", "NOSAVE"])):
         primary.call("SET", "k", value)
         wait_for_replica(replica, primary)
