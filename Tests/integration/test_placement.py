@@ -10,7 +10,18 @@ import differential
 import test_gateway_differential as plain
 import test_gateway_script_differential as scripts
 import test_redis8_mode
-from gateways import TAGS, Cluster, Repeater, SharedCluster, counter, is_error, multi, shard_of, start_member
+from gateways import (
+    TAGS,
+    Cluster,
+    Repeater,
+    SharedCluster,
+    counter,
+    is_error,
+    multi,
+    shard_of,
+    start_member,
+    transactions,
+)
 from nodes import wait_for_cluster
 from placed_keys import KEYS, NAME, SLOTS, TAG, connect, fill, has_all, size
 from wire import command, wait_for, wait_for_value
@@ -170,6 +181,32 @@ class TestChanges:
             assert size(cluster.primaries[owner], 5) == 1
             assert wire.call("FLUSHDB") == "OK"
             wait_for_value({value}, lambda: {rule(node) for node in cluster.nodes})
+
+    def test_an_open_change_holds_up_only_its_databases(self, cluster):
+        administrator, other = connect(cluster, 0, cluster.primaries[0]), connect(cluster, 0, cluster.primaries[1])
+        writers = [connect(cluster, database, cluster.primaries[1]) for database in (0, 5)]
+        # A change opens its links to all shards before it locks anything.
+        for value in ("3 5 8-9", "3 8-9"):
+            wait_for_value("OK", partial(administrator.call, "CONFIG", "SET", NAME, value))
+        wait_for_value({"3 8-9"}, lambda: {rule(node) for node in cluster.nodes})
+        cluster.primaries[2].pause()
+        try:
+            administrator.begin("CONFIG", "SET", NAME, "3 5 8-9")
+            wait_for(lambda: any(entry["slots"] == b"all" for entry in transactions(cluster.primaries[1])))
+            other.begin("CONFIG", "SET", NAME, "3 6 8-9")
+            writers[1].begin("GET", TAGS[1])
+
+            assert writers[0].call("SET", TAGS[1], 1) == "OK"
+            assert writers[1].is_quiet()
+        finally:
+            cluster.primaries[2].resume()
+
+        # Both changes follow the same rule, so only one of them can succeed.
+        (winner,) = [value for wire, value in ((administrator, "3 5 8-9"), (other, "3 6 8-9")) if wire.read() == "OK"]
+        assert not writers[1].read()
+        wait_for_value({winner}, lambda: {rule(node) for node in cluster.nodes})
+        wait_for_value("OK", partial(administrator.call, "CONFIG", "SET", NAME, "3 8-9"))
+        wait_for_value({"3 8-9"}, lambda: {rule(node) for node in cluster.nodes})
 
     @pytest.mark.not_in_sample
     def test_no_write_is_hidden_by_a_change_beside_it(self, cluster):

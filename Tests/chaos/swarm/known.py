@@ -27,14 +27,7 @@ class KnownFault:
         return fits and self.features <= features and self.faults.issubset(during.faults)
 
 
-KNOWN_FAULTS: tuple[KnownFault, ...] = (
-    KnownFault(
-        "A change of single-shard-databases over a slow link pauses the writes of other databases.",
-        frozenset({Fault.PLACE, Fault.DELAY}),
-        {Check.PROGRESS: r"the healthy shard of a\d+ has taken no write for 1\.\d s"},
-        frozenset({Feature.PLACEMENT}),
-    ),
-)
+KNOWN_FAULTS: tuple[KnownFault, ...] = ()
 
 
 def explanation(finding: Finding, features: frozenset[Feature], during: Round) -> KnownFault | None:

@@ -99,7 +99,13 @@ struct ShardWork {
         }
         flags.formUnion(shard.flags(of: command, arguments))
         if case .keys = command.scope, !command.keys.isEmpty { return }
-        locks.addUndeclaredKeys(of: command, arguments, in: statement.database, shard)
+        if command.traits.contains(.changesPlacement), let rule = PlacementRule(arguments) {
+            // The shared bit is in no placement. All changes lock it, so that they come one at a time.
+            let changed = shard.placement.difference(from: rule.placement)
+            locks.wholeDatabases.formUnion(changed.union(DatabaseMask(DatabaseMask.sharedBit)))
+        } else {
+            locks.addUndeclaredKeys(of: command, arguments, in: statement.database, shard)
+        }
         partitions.formUnion(shard.partitions(of: command, arguments, in: statement.database))
     }
 }
