@@ -48,7 +48,7 @@ struct Cert: ParsableCommand {
         let days = min(days, authority.remainingDays)
         guard days > 0 else {
             throw AdminError(
-                "\(authorityPath) has expired. security.md in the manual says how to replace the CA."
+                "\(authorityPath) has no full day left. security.md in the manual says how to replace the CA."
             )
         }
         let (resolved, unresolved) = added.resolved()
