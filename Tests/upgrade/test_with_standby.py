@@ -1,9 +1,11 @@
 """A standby and a feed of either version follow a source through its upgrade and the way back, and through moves."""
 
+import itertools
 import json
 import shutil
 import subprocess
 import time
+from functools import partial
 
 import pytest
 
@@ -11,6 +13,7 @@ import nodes
 import tool
 from archives import Archive
 from gateways import Cluster, start_member
+from placed_keys import KEYS, NAME, connect, fill, has_all, size
 from standbys import catch_up, commands, fails, wait_until
 from test_upgrade import EARLIER, Member
 from wire import wait_for_value
@@ -77,6 +80,39 @@ def test_both_versions_follow_a_source_with_both(archive, started, tmp_path):
 
     assert printed == ["INCR {b}"] * count
     assert len(archive.windows()) == 1
+
+
+def test_single_shard_databases_last_through_the_upgrade_and_the_way_back(archive, started, tmp_path):
+    def start(kind, *options, **_):
+        started.append(Member(kind, tmp_path / str(len(started)), *options))
+        return started[-1].start_as(EARLIER)
+
+    options = ("--appendonly", "yes", f"--{NAME}", "8-9", *archive.options)
+    cluster = Cluster([start_member(start, *options) for _ in range(6)])
+    with connect(cluster, 8) as wire:
+        fill(wire)
+    archive.catch_up()
+    standby = Single("apus", tmp_path / "standby", "--appendonly", "yes", "--standby-of", archive.url)
+    started.append(standby.start_as(EARLIER))
+    rules, counts = itertools.cycle(["5 8-9", "8-9"]), itertools.count(1)
+
+    for command in nodes.APUS, EARLIER:
+        assert standby.stop() == 0
+        standby.start_as(command)
+        for shard in range(3):
+            for _ in range(2):
+                assert cluster.replica(shard).stop() == 0
+                cluster.replica(shard).start_as(command)
+                cluster.wait_for_replicas()
+                cluster.fail_over(shard)
+            rule, count = next(rules), next(counts)
+            with connect(cluster, 8) as wire:
+                wait_for_value("OK", partial(wire.call, "CONFIG", "SET", NAME, rule))
+                assert has_all(wire) and wire.pipeline([("SELECT", 9), ("INCR", "n")]) == ["OK", count]
+            assert sorted(size(node, 8) for node in cluster.primaries) == [0, 0, len(KEYS)]
+            assert catch_up(standby)["copies"] == "1" and size(standby, 8) == len(KEYS)
+            with standby.wire() as wire:
+                assert wire.pipeline([("SELECT", 9), ("GET", "n")]) == ["OK", b"%d" % count]
 
 
 def test_both_versions_notice_a_source_that_restarts_empty_in_its_upgrade(archive, started, tmp_path):
