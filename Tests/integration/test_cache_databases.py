@@ -219,6 +219,20 @@ def test_a_shard_that_is_down_gives_errors_and_the_others_go_on(cluster, failure
     wait_for(lambda: not is_error(cache.call("GET", "{b}")), 30)
 
 
+@pytest.mark.parametrize("idle_seconds", [0.5, 2])
+def test_an_old_failure_gives_no_error_after_the_primary_has_returned(cluster, idle_seconds):
+    cluster.configure("replica-write-quorum", 0)
+    cache, primary = connect(cluster, CACHE), cluster.primaries[0]
+    primary.kill()
+    assert is_error(cache.call("SET", "{b}", 1), "CLUSTERDOWN")
+    primary.start()
+    set_caches(cluster, "0-1")
+    wait_for_value("OK", lambda: primary.call("SET", "{b}", 1), 30)
+    time.sleep(idle_seconds)  # A gateway makes an attempt at most twice a second.
+
+    assert cache.call("SET", "{b}", 2) == "OK"
+
+
 @pytest.mark.parametrize("change", ["failover", "atomic move"])
 def test_a_planned_change_loses_no_write_and_gives_no_error(cluster, change):
     wire = connect(cluster, CACHE)

@@ -21,6 +21,7 @@ final class OutgoingLink {
     private static let quietMilliseconds: Int64 = 500
     /// A node counts as down when it has been silent, or has refused its slots, for so long.
     private static let downMilliseconds: Int64 = 1000
+    private static let recheckMilliseconds: Int64 = 100
     private static let longestPingPause: Int64 = 1000
     private static let idlePingPause: Int64 = 10_000
     private static let openingMilliseconds: Int64 = 5000
@@ -61,6 +62,7 @@ final class OutgoingLink {
     private var lastStream: UInt32 = 0
     private var failure = "it is being connected"
     private var failureCount = 0
+    private var closedAt: Int64 = 0
     private var refusalCount = 0
     private var heardAt: Int64
     private var usedAt: Int64
@@ -111,7 +113,10 @@ final class OutgoingLink {
     /// Whether the node is known not to answer. A lost connection is no proof until the next attempt has failed, too.
     var isDown: Bool {
         guard !isOpen else { return isSilent && gateway.now - (pingedAt ?? gateway.now) >= Self.downMilliseconds }
-        return hasTimedOut || hasFailed && failureCount >= 2
+        guard hasTimedOut || hasFailed && failureCount >= 2 else { return false }
+        // The node may have returned, so a new attempt gets some time. After a recent failure, that time is short.
+        let isRecent = gateway.now - closedAt < 2 * Self.downMilliseconds
+        return openingMilliseconds ?? .max >= (isRecent ? Self.recheckMilliseconds : Self.downMilliseconds)
     }
     /// Whether waiting for the link is useless.
     var isRefused: Bool { refusalCount >= Self.refusalLimit }
@@ -174,7 +179,7 @@ final class OutgoingLink {
         multiplexer?.close()
         hasFailed = retiringTickCount == 0
         failure = reason
-        failureCount = failureCount + 1
+        (failureCount, closedAt) = (failureCount + 1, gateway.now)
         state = .closed(until: gateway.now + min(500, 5 << min(failureCount, 7)))
         isGreeted = false
         refusalCount = 0
