@@ -34,6 +34,20 @@ import Testing
         #expect(begins == [false, true, false, true])
     }
 
+    @Test func `does not delay a replica that is promoted just after its start, and lacks its lease for a moment`() {
+        var check = HealthCheck()
+        let steps = [findings(isPrimary: false), findings(holdsLease: false), findings()]
+
+        let states = steps.map { findings in
+            if check.begin(isPrimary: findings.isPrimary, at: start) {
+                _ = check.update(findings, nodeTimeout: .seconds(15), at: start)
+            }
+            return check.health
+        }
+
+        #expect(states == [.ok, .fail, .ok])
+    }
+
     @Test func `fails at once without full coverage, a majority or a lease`() {
         for bad in [findings(isCovered: false), findings(reachesMajority: false), findings(holdsLease: false)] {
             var check = serving()

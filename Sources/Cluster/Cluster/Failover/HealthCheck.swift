@@ -22,11 +22,12 @@ struct HealthCheck: Sendable {
     private static let startDelay = Duration.seconds(2)
 
     private(set) var health: ClusterHealth
+    private var hasBeenOK: Bool
     private var firstCheck: Instant?
     /// When this node last could not reach a majority.
     private var lastMinority: Instant?
 
-    init(health: ClusterHealth = .fail) { self.health = health }
+    init(health: ClusterHealth = .fail) { (self.health, hasBeenOK) = (health, health == .ok) }
 
     /// Whether the delay after the start is over.
     func hasListenedSinceStart(at now: Instant) -> Bool {
@@ -36,9 +37,10 @@ struct HealthCheck: Sendable {
     /// Records the time of the first check. Must be called before `update`.
     ///
     /// - Returns: false if `update` must be skipped, because this node is a primary that is still within `startDelay`.
+    ///   A replica that is promoted in that time does not wait, even if it lacks its lease for a moment.
     mutating func begin(isPrimary: Bool, at now: Instant) -> Bool {
         if firstCheck == nil { firstCheck = now }
-        return !isPrimary || health == .ok || hasListenedSinceStart(at: now)
+        return !isPrimary || hasBeenOK || hasListenedSinceStart(at: now)
     }
 
     /// Computes the cluster state.
@@ -56,7 +58,7 @@ struct HealthCheck: Sendable {
             let rejoinDelay = min(max(nodeTimeout, .milliseconds(500)), .seconds(5))
             guard now - lastMinority >= rejoinDelay else { return false }
         }
-        health = isOK ? .ok : .fail
+        (health, hasBeenOK) = (isOK ? .ok : .fail, hasBeenOK || isOK)
         return true
     }
 }
