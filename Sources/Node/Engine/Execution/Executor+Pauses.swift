@@ -17,7 +17,7 @@ extension Executor {
 
     /// Ends the pauses whose time has passed.
     public func endDuePauses() {
-        guard core.conditions.current.pauses.values.contains(where: { $0.end <= now }) else { return }
+        guard core.conditions.read({ $0.pauses.values.contains { $0.end <= now } }) else { return }
         core.conditions.change { [now] in $0.pauses = $0.pauses.filter { $0.value.end > now } }
         applyExpiryModeEverywhere()
     }
@@ -63,7 +63,7 @@ extension Executor {
 extension Core {
     /// Ends the pause for this reason. Those for other reasons go on.
     public func endPause(for reason: PauseReason) {
-        guard conditions.current.pauses[reason] != nil else { return }
+        guard conditions.read({ $0.pauses[reason] != nil }) else { return }
         conditions.change { $0.pauses[reason] = nil }
         post(.perform { $0.applyExpiryModeEverywhere() }, to: 0)
     }

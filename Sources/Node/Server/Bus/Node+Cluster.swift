@@ -114,7 +114,7 @@ extension Node {
     /// Reports the offset after the last change before the pause. Long commands that began before the pause may still
     /// change data, so the report waits for them. It also waits for the messages of commits, which a replica would drop.
     private func reportPausedOffset(_ executor: Executor, _ report: @escaping @Sendable (UInt64) -> Void) {
-        guard core.conditions.current.pauses[.failover] != nil else { return }
+        guard core.conditions.read({ $0.pauses[.failover] != nil }) else { return }
         var offset: Int64?
         _ = executor.withAllValues { offset = storage.changeLog.endOffset }
         // A failover is the remedy for a disk that has failed, so it does not wait for that disk.

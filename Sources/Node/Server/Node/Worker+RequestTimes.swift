@@ -61,7 +61,7 @@ extension Worker {
         case .postponed(.busy), .postponed(.lock): time(client, as: .locks)
         case .postponed(.disk): time(client, as: .disk)
         case .postponed(.conditions), .postponed(.pause):
-            time(client, as: core.conditions.current.pauses[.slowDisk] == nil ? .queue : .disk)
+            time(client, as: core.conditions.read { $0.pauses[.slowDisk] == nil } ? .queue : .disk)
         }
     }
 

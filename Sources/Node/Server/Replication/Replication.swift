@@ -314,8 +314,8 @@ package final class Replication: Sendable {
             if isOld { state.aloneSince = nil }
             return (isDue && !state.replicas.isEmpty && state.primary == nil, isOld)
         }
-        if isPingDue, executor.core.conditions.current.pauses.isEmpty { storage.changeLog.append(command: "PING") }
-        if executor.core.conditions.current.pauses.isEmpty { storage.changeLog.breakTimelineIfDue() }
+        if isPingDue, core.conditions.read({ $0.pauses.isEmpty }) { storage.changeLog.append(command: "PING") }
+        if core.conditions.read({ $0.pauses.isEmpty }) { storage.changeLog.breakTimelineIfDue() }
         guard isForgotten, storage.changeLog.marker == nil else { return }
         log.notice(
             "Replication backlog freed after \(configuration.backlogLifetimeSeconds) seconds without replicas"
