@@ -12,7 +12,7 @@ import pytest
 import nodes
 import tool
 from archives import Archive
-from gateways import Cluster, start_member
+from gateways import TAGS, Cluster, start_member
 from placed_keys import KEYS, NAME, connect, fill, has_all, size
 from standbys import catch_up, commands, fails, wait_until
 from test_upgrade import EARLIER, Member
@@ -91,6 +91,7 @@ def test_single_shard_databases_last_through_the_upgrade_and_the_way_back(archiv
     cluster = Cluster([start_member(start, *options) for _ in range(6)])
     with connect(cluster, 8) as wire:
         fill(wire)
+        assert wire.pipeline([("SELECT", 0), *(("SET", tag, 1) for tag in TAGS)]) == ["OK"] * 4
     archive.catch_up()
     standby = Single("apus", tmp_path / "standby", "--appendonly", "yes", "--standby-of", archive.url)
     started.append(standby.start_as(EARLIER))
@@ -111,6 +112,7 @@ def test_single_shard_databases_last_through_the_upgrade_and_the_way_back(archiv
                 assert has_all(wire) and wire.pipeline([("SELECT", 9), ("INCR", "n")]) == ["OK", count]
             assert sorted(size(node, 8) for node in cluster.primaries) == [0, 0, len(KEYS)]
             assert catch_up(standby)["copies"] == "1" and size(standby, 8) == len(KEYS)
+            assert cluster.nodes[0].gateway.call("MGET", *TAGS) == standby.call("MGET", *TAGS) == [b"1"] * 3
             with standby.wire() as wire:
                 assert wire.pipeline([("SELECT", 9), ("GET", "n")]) == ["OK", b"%d" % count]
 

@@ -1,5 +1,6 @@
 // Commands about replication: REPLICAOF, ROLE, WAIT, and those that replicas send.
 
+internal import ApusArchiver
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
@@ -169,6 +170,7 @@ enum ReplicationCommands {
         if next > 0, let history = log.addReader(id, continuing: name, from: next - 1, worker: worker) {
             call.node.replication.count(\.partial)
             call.node.log.notice("Partial resynchronization request from \(call.session.address) accepted.")
+            if call.node.replication.primary == nil { call.node.archiver.beginTimeline() }
             return confirm(history + catchUp(call), from: next - 1, to: id, call.leaveGap(), call.node)
         }
         // A replica may have less than a member that takes it for a primary.

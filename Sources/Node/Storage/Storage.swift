@@ -46,7 +46,7 @@ package final class Storage: @unchecked Sendable {
     package let logicalClock = LogicalClock()
     package let loggedDefinitions = LoggedDefinitions()
 
-    let isSnapshotRunning = Atomic<Bool>(false)
+    package let isSnapshotRunning = Atomic<Bool>(false)
     /// Wakes the thread that writes the running snapshot.
     let snapshotPoller: Poller
     /// Wakes the disk thread.

@@ -39,6 +39,9 @@ extension ChangeLog {
 
         var timeline: UInt64 { isKept ? marker?.timeline(at: end, in: history) ?? 0 : 0 }
 
+        /// The replication ID for PSYNC and for the data files. The spool of an archive may not know a newer one yet.
+        var resumeID: String { history.resumeID(at: end) }
+
         /// Whether anything needs the changes.
         var isNeeded: Bool { isKept || isFileOn || migrationCount > 0 }
 
@@ -46,7 +49,7 @@ extension ChangeLog {
         /// a change before the log does.
         var position: AOFPosition? {
             guard isKept, !followsPrimary else { return nil }
-            return AOFPosition(history: history.id, offset: end, database: database)
+            return AOFPosition(history: resumeID, offset: end, database: database)
         }
 
         /// The log must have the byte at `offset`.

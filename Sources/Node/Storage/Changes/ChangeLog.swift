@@ -89,10 +89,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     /// The position from which this node asks a primary to continue. The history is nil if this node needs a snapshot.
     package var resumePosition: (history: String?, offset: Int64) {
-        state.withLock { state in
-            guard state.isKept else { return (nil, state.end) }
-            return (state.history.resumeID(at: state.end), state.end)
-        }
+        state.withLock { ($0.isKept ? $0.resumeID : nil, $0.end) }
     }
 
     // MARK: Appending
@@ -167,7 +164,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package func markReceivedPosition() {
         state.withLock { state in
             guard state.isFileOn, state.followsPrimary else { return }
-            let position = AOFPosition(history: state.history.id, offset: state.end, database: state.database)
+            let position = AOFPosition(history: state.resumeID, offset: state.end, database: state.database)
             if state.filing.mayOweRecord { filePositionRecord(endingAt: position, &state) }
             file.mark(position)
         }
@@ -253,7 +250,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     private func filePositionRecord(endingAt position: AOFPosition?, _ state: inout State) {
         state.filing.mayOweRecord = false
-        guard state.isFileOn, let record = state.filing.takeRecord(timeline: state.timeline, history: state.history.id)
+        guard state.isFileOn, let record = state.filing.takeRecord(timeline: state.timeline, history: state.resumeID)
         else { return }
         ChangeGroup.command([Array("PING".utf8), record.encoded]).withBytes {
             file.record(Changes(bytes: $0, firstDatabase: 0, lastDatabase: 0), endingAt: position)
@@ -544,7 +541,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         let isNeeded = state.withLock { state in
             state.isFileOn = isOn
             // The file begins with a base, which has the record.
-            _ = state.filing.takeRecord(timeline: state.timeline, history: state.history.id)
+            _ = state.filing.takeRecord(timeline: state.timeline, history: state.resumeID)
             return state.isNeeded
         }
         executor.record(to: isNeeded ? self : nil)

@@ -19,10 +19,10 @@ package struct ReplicationHistory: Equatable, Sendable {
 
     private static let earlierIDLimit = 16
 
+    private var formerIDs: [String] { previousID.map { earlierIDs + [$0] } ?? [] }
+
     /// Whether the history with this `number(of:)` has all that came before `previousEnd`.
-    package func descends(from number: UInt64) -> Bool {
-        previousID.map { (earlierIDs + [$0]).contains { Self.number(of: $0) == number } } == true
-    }
+    package func descends(from number: UInt64) -> Bool { formerIDs.contains { Self.number(of: $0) == number } }
 
     /// The ID with which a node at `offset` asks a primary to continue. If nothing has changed since the branch, this
     /// is an older ID, because more nodes know it.
@@ -31,7 +31,7 @@ package struct ReplicationHistory: Equatable, Sendable {
     /// Whether a node with the first `offset` bytes of the history `id` can continue with `self`. The caller checks
     /// that the log has at least `offset` bytes.
     func continues(_ id: String, from offset: Int64) -> Bool {
-        id.lowercased() == self.id || id.lowercased() == previousID && offset <= previousEnd
+        id.lowercased() == self.id || formerIDs.contains(id.lowercased()) && offset <= previousEnd
     }
 
     /// The beginning of a replication ID, as the cluster compares it.
@@ -54,7 +54,6 @@ package struct ReplicationHistory: Equatable, Sendable {
     }
 
     private func ids(endedAt offset: Int64) -> [String] {
-        guard offset == previousEnd, let previousID else { return [] }
-        return earlierIDs.suffix(Self.earlierIDLimit - 1) + [previousID]
+        offset == previousEnd ? formerIDs.suffix(Self.earlierIDLimit) : []
     }
 }

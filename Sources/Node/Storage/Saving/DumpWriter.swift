@@ -65,12 +65,12 @@ struct DumpHeader: Sendable {
         // After a restart, replicas can continue from here.
         let log = storage.changeLog
         let history = hasPosition && log.hasExactEnd(for: call.executor) ? log.resumePosition.history : nil
-        // The offset of a base follows in the append-only file, with the present replication ID.
+        // The offset of a base follows in the append-only file.
         let position = log.position
         let record = PositionRecord(
             shard: position.shard,
             timeline: position.timeline,
-            history: isBase ? log.history.id : history
+            history: isBase ? log.resumePosition.history : history
         )
         if !record.isEmpty { positionRecord = record.encoded }
         if let history, !isBase {
