@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import random
 import select
 import subprocess
 import time
@@ -183,3 +184,24 @@ def test_an_empty_cursor_file_gives_a_warning(source, archive, tmp_path):
     assert archive.run("follow", *options).stderr == ""
     path.write_text("snapshot soon")
     assert "damaged" in archive.run("follow", *options, code=64).stderr
+
+
+def test_a_damaged_cursor_file_never_skips_or_repeats_a_change(source, archive, tmp_path):
+    options = ("--to", "latest", "--cursor-file", path := tmp_path / "cursor")
+    source.call("SET", "before", 1)
+    archive.catch_up()
+    archive.run("follow", "--from", "earliest", *options)
+    whole, draw = path.read_bytes(), random.Random(98)
+    source.call("SET", "after", 1)
+    archive.catch_up()
+    insertions = [b" ", b"\0", b"\xff", b"f", b"\n", b" postponed ", b" postponed -1", b" postponed %d" % (2**63 - 1)]
+
+    for _ in range(60):
+        place = draw.choice([draw.randrange(1, len(whole)), len(whole) - 1])
+        path.write_bytes(whole[:place] + draw.choice(insertions) + whole[place + draw.choice([0, 1, 500]) :])
+        content, done = path.read_bytes(), archive.run("follow", *options, code=None)
+
+        if done.returncode == 0:
+            assert commands([json.loads(line) for line in done.stdout.splitlines()]) == ["SET after 1"], content
+        else:
+            assert done.returncode == 64 and "damaged" in done.stderr and path.read_bytes() == content, content
