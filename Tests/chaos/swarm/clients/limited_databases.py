@@ -144,6 +144,10 @@ class LimitRound:
             figures = node.fields("INFO", "memory").get(f"memory_db{EVICTING_DATABASE}", "used_bytes=0")
             used = int(dict(each.split("=") for each in figures.split(","))["used_bytes"])
             least = 0 if Feature.TIER in self._site.draw else len(names) * PAGE_BYTES / TOLERANCE
+            if used < least and Feature.COMPRESSION in self._site.draw:
+                # Even random bytes shrink if the dictionary was trained on them.
+                packing = node.fields("INFO", "everything")
+                least -= int(packing["packed_plain_bytes"]) - int(packing["packed_bytes"])
             # A replica has no limit, and may keep values in memory that its primary has on the disk.
             is_bound = node.call("ROLE")[0] == b"master"
             if used < least or (is_bound and used > TOLERANCE * DATABASE_LIMIT_BYTES + PAGES_PER_STEP * PAGE_BYTES):
