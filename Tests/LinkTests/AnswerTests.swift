@@ -26,6 +26,10 @@ import Testing
     @Test func `choose the kind of resynchronization`() {
         #expect(Resynchronization("+CONTINUE") == .partial(history: nil, catchUpOffset: 0))
         #expect(Resynchronization("+CONTINUE id 7") == .partial(history: "id", catchUpOffset: 7))
+        #expect(Resynchronization("+CONTINUE id 7 5") == .partial(history: "id", catchUpOffset: 7, branchOffset: 5))
+        for word in ["-1", "x", "\(Int64.max)", "9223372036854775808"] {
+            #expect(Resynchronization("+CONTINUE id 7 \(word)") == .partial(history: "id", catchUpOffset: 7))
+        }
         #expect(Resynchronization("+FULLRESYNC id 7") == .full(history: "id", offset: 7))
         #expect(Resynchronization("-NOMASTERLINK id 7") == nil)
     }

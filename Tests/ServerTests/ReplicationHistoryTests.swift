@@ -23,6 +23,22 @@ import Testing
         #expect(!third.continues(first.id, from: 120))
     }
 
+    @Test func `descends from the accepted ID until the branch of its primary`() {
+        let second = first.continued(as: String(repeating: "b", count: 40), at: 100, branchOffset: 150)
+        let number = ReplicationHistory.number(of: first.id)
+
+        let answers = [100, 120, 150, 151].map { second.branched(at: $0).descends(from: number) }
+
+        #expect(answers == [true, true, true, false])
+    }
+
+    @Test func `forgets the IDs that have ended before the branch of its primary`() {
+        let second = first.branched(at: 50)
+        let third = second.continued(as: String(repeating: "b", count: 40), at: 50, branchOffset: 150)
+
+        #expect(third.continues(first.id, from: 150) && !third.continues(second.id, from: 150))
+    }
+
     @Test func `keeps the ID before its branch until it has grown`() {
         let second = first.continued(as: String(repeating: "b", count: 40), at: 100)
 

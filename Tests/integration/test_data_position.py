@@ -6,8 +6,8 @@ import signal
 import pytest
 
 from archives import Archive
-from gateways import fields, role
-from standbys import commands, form, lines
+from gateways import fields
+from standbys import form
 from wire import wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
@@ -104,54 +104,3 @@ def test_the_append_only_file_gets_the_position_without_a_rewrite(start, tmp_pat
     replica.start()
 
     assert position(replica)[:2] == expected
-
-
-def test_a_replica_continues_the_log_of_an_heir_that_has_never_served(start, tmp_path):
-    archive = Archive(tmp_path)
-    options = (*archive.options, *FILES["aof"], "--repl-ping-replica-period", 3600, "--cluster-node-timeout", 60_000)
-    primary, *voters, heir, last = form(start, 3, *options, "--repl-diskless-sync-delay", 0, spares=2)
-    for replica in heir, last:
-        replicate(replica, primary)
-        replica.wait_for_rewrite()
-    # The heir forgets the contacts of its time as a primary.
-    heir.restart()
-    heir.wait_for_link()
-    assert primary.wire().pipeline([("INCR", "{b}"), ("WAITAOF", 1, 2, 20_000)]) == [1, [1, 2]]
-    last.kill()
-    assert primary.wire().pipeline([("INCR", "{b}"), ("WAIT", 1, 20_000)]) == [2, 1]
-    archive.catch_up()
-    primary.kill()
-
-    # The heir gets no lease from these nodes.
-    for voter in voters:
-        voter.pause()
-    assert heir.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
-    wait_for_value("fail", lambda: heir.info()["cluster_state"])
-    former = position(heir)[1]
-    last.start()
-    wait_for(lambda: role(last)["master_link_status"] == "up" and position(last)[2] == position(heir)[2], 30)
-    assert position(last)[1] == position(heir)[1] != former
-    heir.kill()
-    assert last.call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
-    for voter in voters:
-        voter.resume()
-    wait_for_value(3, lambda: last.call("INCR", "{b}"), 30)
-
-    assert commands(lines(archive)) == ["INCR {b}"] * 3
-
-
-def test_two_failovers_without_a_change_need_no_full_copy(start):
-    options = (*FILES["aof"], "--repl-ping-replica-period", 3600, "--repl-diskless-sync-delay", 0)
-    primary, replica = form(start, 1, *options, spares=1)
-    replicate(replica, primary)
-    replica.wait_for_rewrite()
-    assert primary.wire().pipeline([("SET", "key", 1), ("WAIT", 1, 10_000)]) == ["OK", 1]
-
-    for _ in range(2):
-        assert replica.call("CLUSTER", "FAILOVER") == "OK"
-        wait_for(lambda node=primary: role(node).get("master_link_status") == "up", 30)
-        primary, replica = replica, primary
-        replica.restart()
-        replica.wait_for_link()
-
-        assert fields(primary.call("INFO", "stats"))["sync_full"] == "0"

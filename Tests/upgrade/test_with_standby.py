@@ -14,7 +14,7 @@ import tool
 from archives import Archive
 from gateways import TAGS, Cluster, start_member
 from placed_keys import KEYS, NAME, connect, fill, has_all, size
-from standbys import catch_up, commands, fails, wait_until
+from standbys import catch_up, commands, fails, lines, wait_until
 from test_upgrade import EARLIER, Member
 from wire import wait_for_value
 
@@ -185,3 +185,27 @@ def test_a_standby_takes_its_own_old_term_for_no_successor(started, tmp_path):
     tool.run("promote", west, "--yes")
 
     wait_until(east.start_as(EARLIER), lambda seen: seen["role"] == "superseded")
+
+
+def test_the_files_of_a_replica_keep_the_timeline_after_a_restart_of_its_primary(archive, started, tmp_path):
+    """A restarted primary has a new replication ID at once, and a timeline only after two seconds."""
+
+    def start(kind, *options, **_):
+        started.append(Member(kind, tmp_path / str(len(started)), *options))
+        return started[-1].start_as(EARLIER)
+
+    cluster = Cluster([start_member(start, "--appendonly", "yes", *archive.options) for _ in range(6)])
+    primary, replica = cluster.shards[0]
+    assert primary.wire().pipeline([("INCR", "{b}"), ("WAIT", 1, 10_000)]) == [1, 1]
+    replica.wait_for_rewrite()
+    archive.catch_up()
+    assert primary.stop() == 0
+    history = primary.start_as(EARLIER).replication()["master_replid"]
+    wait_for_value(history, lambda: replica.replication()["master_replid"], 30)
+    primary.kill()
+    assert replica.stop() == 0
+
+    assert replica.start_as(nodes.APUS).call("CLUSTER", "FAILOVER", "TAKEOVER") == "OK"
+
+    wait_for_value(2, lambda: replica.call("INCR", "{b}"), 30)
+    assert commands(lines(archive)) == ["INCR {b}"] * 2

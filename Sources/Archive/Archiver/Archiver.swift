@@ -93,8 +93,10 @@ package final class Archiver: Sendable {
         }
         let history = log.history.previousID.map(ReplicationHistory.number)
         // Files of version 1.3 name no timeline. If the spool does not know theirs, they belong to another archive.
-        let named = storage.loading.withLock { $0.position.timeline }
-        let known = position.lineages.last { named == 0 ? $0.history == history : $0.timeline == named }
+        let (named, earlier) = storage.loading.withLock { ($0.position.timeline, $0.earlierHistories) }
+        let known = position.lineages.last {
+            named == 0 ? $0.history == history || earlier.contains($0.history) : $0.timeline == named
+        }
         let lineage = history.flatMap { history in
             known.map { TimelineWriter.Lineage(timeline: $0.timeline, history: history) }
         }
@@ -245,13 +247,22 @@ package final class Archiver: Sendable {
     }
 
     private func tend(_ executor: Executor) {
-        guard let marker, case let conditions = storage.core.conditions.current, isPrimary(conditions) else { return }
+        guard let (marker, claim) = parts.withLock({ parts in parts.marker.map { ($0, parts.claims.claim) } }) else {
+            return
+        }
+        let conditions = storage.core.conditions.current
+        guard isPrimary(conditions) else { return }
         if conditions.slotMap?.hasSlots == false { marker.leaveShard() }
         if !log.backlog.isKept { executor.withPartitions(storage.core.partitions.all) { log.keep(executor) } }
-        // A node that may have been replaced must not begin a history of its own.
-        if conditions.slotMap?.health ?? .ok == .ok { beginTimeline() }
+        // A failover waits for a fixed offset. A node that may have been replaced must not begin a history of its own.
+        let isWanted =
+            marker.ownTimeline(in: log.history)?.needsNote
+            ?? (!claim.isEmpty && conditions.slotMap?.health ?? .ok == .ok)
+        if isWanted, conditions.pauses[.failover] == nil, conditions.pauses[.shutdown] == nil {
+            log.markIfDue()
+            storage.core.wake(workers: log.readingWorkers)
+        }
         guard let timeline = marker.ownTimeline(in: log.history) else { return }
-        if timeline.needsNote { logMark() }
         logConfirmation()
         noteDefinitions(of: timeline.id, at: clock.time(), evenIfUnchanged: false)
         // The rules do not know of a base until it is written, and would ask for a second one.
@@ -265,25 +276,6 @@ package final class Archiver: Sendable {
         send(.logged(LogPosition(timeline: timeline.id, offset: log.endOffset, time: clock.time())))
     }
 
-    /// Logs the first mark of a primary that has slots and no timeline. Thread: any worker.
-    ///
-    /// A replica must get this mark before it has caught up. Otherwise its data would have a replication ID that belongs
-    /// to no timeline, and its own promotion would be a break.
-    package func beginTimeline() {
-        guard let marker, marker.ownTimeline(in: log.history) == nil, !parts.withLock({ $0.claims.claim.isEmpty })
-        else { return }
-        logMark()
-    }
-
-    /// Does nothing during a failover or a shutdown, which wait for a fixed offset.
-    private func logMark() {
-        guard storage.core.conditions.read({ $0.pauses[.failover] == nil && $0.pauses[.shutdown] == nil }) else {
-            return
-        }
-        log.markIfDue()
-        storage.core.wake(workers: log.readingWorkers)
-    }
-
     /// Adds a mark if the write quorum has confirmed further changes, because a feed waits for that.
     package func logConfirmation() {
         let conditions = storage.core.conditions.current
@@ -291,7 +283,10 @@ package final class Archiver: Sendable {
             marker.ownTimeline(in: log.history) != nil, isPrimary(conditions),
             conditions.pauses[.failover] == nil, conditions.pauses[.shutdown] == nil
         else { return }
-        if host.confirmedOffset ?? .max > logged { logMark() }
+        if host.confirmedOffset ?? .max > logged {
+            log.markIfDue()
+            storage.core.wake(workers: log.readingWorkers)
+        }
         host.requestConfirmation()
     }
 

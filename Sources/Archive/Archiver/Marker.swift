@@ -16,6 +16,8 @@ struct Stretch: Sendable {
     var marks: [(mark: Mark, isOwn: Bool)] = []
     /// Whether it continues the stretch before it.
     var continues = true
+    /// The lineage of the full copy that it follows. The primary may log no mark for a long time.
+    var copiedLineage: TimelineWriter.Lineage?
 
     /// - Parameter range: within `offsets`.
     /// - Returns: false if bytes are missing.
@@ -116,12 +118,15 @@ final class Marker: ChangeMarker {
 
     func timeline(at offset: Int64, in history: ReplicationHistory) -> TimelineID {
         guard let lineage = state.withLock({ $0.writer.lineage }) else { return 0 }
-        let isUnchanged = offset == history.previousEnd && history.descends(from: lineage.history)
+        let isUnchanged = offset <= history.previousEnd && history.descends(from: lineage.history)
         return isUnchanged || lineage.history == history.number ? lineage.timeline : 0
     }
 
     func didCopy(_ position: DataPosition, in history: ReplicationHistory) {
-        state.withLock { $0.writer.follow(position, history: history.number) }
+        state.withLock { state in
+            state.writer.follow(position, history: history.number)
+            state.stretches[state.stretches.count - 1].copiedLineage = state.writer.lineage
+        }
     }
 
     func didAdd(_ block: ChangeBlock) {

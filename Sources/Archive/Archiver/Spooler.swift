@@ -104,6 +104,10 @@ struct Spooler {
 
     mutating func write(_ stretch: Stretch) {
         if !stretch.continues { close() }
+        if let lineage = stretch.copiedLineage {
+            position.add(lineage)
+            (position.own, hasNewLineage) = (nil, true)
+        }
         if spool.isSettled, !spool.hasFailure { pendingNotes = [] }
         if let failure = spool.takeFailure() {
             let notes = exchange(&pendingNotes, with: [])

@@ -12,8 +12,9 @@ internal import ApusSystem
 
 /// The first line of the answer to PSYNC.
 package enum Resynchronization: Equatable {
-    /// The replica has caught up at `catchUpOffset`, which is 0 if the primary names none.
-    case partial(history: String?, catchUpOffset: Int64)
+    /// The replica has caught up at `catchUpOffset`, and the new history begins at `branchOffset`. Each is 0 if the
+    /// primary does not name it.
+    case partial(history: String?, catchUpOffset: Int64, branchOffset: Int64 = 0)
     case full(history: String, offset: Int64)
 
     /// The offsets to which any stream can be added without an overflow.
@@ -24,7 +25,8 @@ package enum Resynchronization: Equatable {
         let words = line.split(separator: " ").map(String.init)
         let offset = words.count > 2 ? Int64(words[2]) : nil
         if words.first == "+CONTINUE" {
-            self = .partial(history: words.dropFirst().first, catchUpOffset: offset ?? 0)
+            let branchOffset = words.dropFirst(3).compactMap { Int64($0) }.first(where: Self.validOffsets.contains) ?? 0
+            self = .partial(history: words.dropFirst().first, catchUpOffset: offset ?? 0, branchOffset: branchOffset)
         } else if words.count == 3, words[0] == "+FULLRESYNC", let offset, Self.validOffsets.contains(offset) {
             self = .full(history: words[1], offset: offset)
         } else {

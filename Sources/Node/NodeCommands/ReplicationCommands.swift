@@ -1,6 +1,5 @@
 // Commands about replication: REPLICAOF, ROLE, WAIT, and those that replicas send.
 
-internal import ApusArchiver
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
@@ -170,8 +169,13 @@ enum ReplicationCommands {
         if next > 0, let history = log.addReader(id, continuing: name, from: next - 1, worker: worker) {
             call.node.replication.count(\.partial)
             call.node.log.notice("Partial resynchronization request from \(call.session.address) accepted.")
-            if call.node.replication.primary == nil { call.node.archiver.beginTimeline() }
-            return confirm(history + catchUp(call), from: next - 1, to: id, call.leaveGap(), call.node)
+            return confirm(
+                history + offsets(call, continuing: name),
+                from: next - 1,
+                to: id,
+                call.leaveGap(),
+                call.node
+            )
         }
         // A replica may have less than a member that takes it for a primary.
         guard call.client?.replica?.knownEpoch == nil || call.node.replication.primary == nil else {
@@ -186,13 +190,18 @@ enum ReplicationCommands {
         requestSnapshot(for: call, wantsPosition: true)
     }
 
-    /// The last word of +CONTINUE for a member of the cluster: the offset at which it has caught up with this primary.
-    private static func catchUp(_ call: Call) -> String {
-        guard let replica = call.client?.replica, replica.knownEpoch != nil else { return "" }
-        let isPrimary = call.node.replication.primary == nil
-        replica.catchUpOffset =
-            isPrimary ? call.node.storage.changeLog.endOffset : Resynchronization.validOffsets.upperBound
-        return " \(replica.catchUpOffset)"
+    /// The last words of +CONTINUE: the offset at which a member of the cluster has caught up with this primary, and the
+    /// offset at which this node has left the history that the replica has asked for.
+    private static func offsets(_ call: Call, continuing name: String) -> String {
+        guard let replica = call.client?.replica else { return "" }
+        let (log, isPrimary) = (call.node.storage.changeLog, call.node.replication.primary == nil)
+        if replica.knownEpoch != nil {
+            replica.catchUpOffset = isPrimary ? log.endOffset : Resynchronization.validOffsets.upperBound
+        }
+        if replica.understandsBranchOffset, case let history = log.history, history.id != name {
+            return " \(replica.catchUpOffset) \(history.previousEnd)"
+        }
+        return replica.knownEpoch == nil ? "" : " \(replica.catchUpOffset)"
     }
 
     /// Makes this replica a primary, because its own primary wants to become its replica.
@@ -362,6 +371,7 @@ enum ReplicationCommands {
             replica().announcedHost = value.text
         } else if option.isWord("capa") {
             if value.isWord("eof") { replica().understandsEndMark = true }
+            if value.isWord("branch-offset") { replica().understandsBranchOffset = true }
         } else if option.isWord("rdb-only") {
             let error = CommandError.text("ERR value is out of range, value must between 0 and 1")
             replica().wantsOnlySnapshot = try call.integer(index + 1, in: 0...1, orThrow: error) == 1

@@ -23,7 +23,8 @@ extension Worker {
         let former = node.storage.changeLog.history.id
         executor.withPartitions(core.partitions.all) {
             let snapshot = stream.isNew ? node.storage.loading.withLock { $0 } : nil
-            node.storage.changeLog.follow(stream.history, at: stream.offset, snapshot: snapshot, executor)
+            let (log, branch) = (node.storage.changeLog, stream.branchOffset)
+            log.follow(stream.history, at: stream.offset, branchOffset: branch, snapshot: snapshot, executor)
             executor.maintainer.updateOccupancy()
         }
         if stream.isNew {

@@ -52,6 +52,8 @@ struct PrimaryStream: Sendable {
     let isNew: Bool
     /// The offset at which this node has caught up; 0 if the primary has not named one.
     let catchUpOffset: Int64
+    /// The offset up to which the stream continues the former history; 0 if the primary has not named one.
+    var branchOffset: Int64 = 0
 }
 
 /// Follows one primary until it is stopped. If the connection breaks, it connects again.
@@ -162,9 +164,9 @@ final class PrimaryLink: Sendable {
             replication.endFailover(returnsToPrimary: false)
         }
         switch Resynchronization(reply) {
-        case .partial(let newHistory, let catchUp):
+        case .partial(let newHistory, let catchUp, let branch):
             log.notice("Successful partial resynchronization with master.")
-            handOver(connection, history: newHistory ?? history ?? "", at: offset, catchUp: catchUp)
+            handOver(connection, history: newHistory ?? history ?? "", at: offset, catchUp: catchUp, branch: branch)
         case .full(let newHistory, let start):
             log.notice("Full resync from master: \(newHistory):\(start)")
             replication.changeStatus(self) { $0.phase = .sync }
@@ -212,7 +214,7 @@ final class PrimaryLink: Sendable {
         if !configuration.replicaAnnouncedHost.isEmpty {
             _ = try connection.ask(["REPLCONF", "ip-address", configuration.replicaAnnouncedHost])
         }
-        _ = try connection.ask(["REPLCONF", "capa", "eof", "capa", "psync2"])
+        _ = try connection.ask(["REPLCONF", "capa", "eof", "capa", "psync2", "capa", "branch-offset"])
         // Valkey then sends the newest RDB version that this server reads. Redis refuses the option.
         if try connection.ask(["REPLCONF", "version", Product.snapshotReaderVersion]) != "+OK" {
             replication.storage.mayReplicateRedis.store(true, ordering: .relaxed)
@@ -240,7 +242,8 @@ final class PrimaryLink: Sendable {
         history: String,
         at offset: Int64,
         isNew: Bool = false,
-        catchUp: Int64 = 0
+        catchUp: Int64 = 0,
+        branch: Int64 = 0
     ) {
         isHandedOver.store(true, ordering: .sequentiallyConsistent)
         let (transport, received) = connection.link.release()
@@ -251,7 +254,8 @@ final class PrimaryLink: Sendable {
             history: history,
             offset: offset,
             isNew: isNew,
-            catchUpOffset: catchUp
+            catchUpOffset: catchUp,
+            branchOffset: branch
         )
         core.post(.perform { [host = replication.host] in host.adopt(stream, $0) }, to: 0)
     }

@@ -28,6 +28,8 @@ package final class Replica {
     package var run: RunID?
     /// Whether the replica recognizes the end of a snapshot whose size is unknown at the beginning.
     package var understandsEndMark = false
+    /// Whether +CONTINUE may name the offset at which the history of this node has branched.
+    package var understandsBranchOffset = false
     /// The kind of server, as far as its announced version shows it.
     package var reader = DumpReader.redis
     /// Whether the replica has announced a version that runs CLUSTER SETSLOT from its primary.

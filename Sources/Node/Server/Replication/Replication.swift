@@ -314,7 +314,12 @@ package final class Replication: Sendable {
             if isOld { state.aloneSince = nil }
             return (isDue && !state.replicas.isEmpty && state.primary == nil, isOld)
         }
-        if isPingDue, core.conditions.read({ $0.pauses.isEmpty }) { storage.changeLog.append(command: "PING") }
+        // A PING would begin a timeline. Without a lease, its claim could outrank that of the primary that goes on.
+        if isPingDue, core.conditions.read({ $0.pauses.isEmpty }),
+            Clock.bootMilliseconds() < core.conditions.leaseEnd || !storage.changeLog.awaitsFirstMark
+        {
+            storage.changeLog.append(command: "PING")
+        }
         if core.conditions.read({ $0.pauses.isEmpty }) { storage.changeLog.breakTimelineIfDue() }
         guard isForgotten, storage.changeLog.marker == nil else { return }
         log.notice(

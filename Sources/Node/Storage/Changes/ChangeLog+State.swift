@@ -39,8 +39,9 @@ extension ChangeLog {
 
         var timeline: UInt64 { isKept ? marker?.timeline(at: end, in: history) ?? 0 : 0 }
 
-        /// The replication ID for PSYNC and for the data files. The spool of an archive may not know a newer one yet.
-        var resumeID: String { history.resumeID(at: end) }
+        /// The replication ID for the append-only file. Version 1.3 finds a timeline only by an ID that its spool knows,
+        /// so a replica with an archive keeps the former ID until its new primary has logged something.
+        var filedID: String { followsPrimary && marker != nil ? history.resumeID(at: end) : history.id }
 
         /// Whether anything needs the changes.
         var isNeeded: Bool { isKept || isFileOn || migrationCount > 0 }
@@ -49,7 +50,7 @@ extension ChangeLog {
         /// a change before the log does.
         var position: AOFPosition? {
             guard isKept, !followsPrimary else { return nil }
-            return AOFPosition(history: resumeID, offset: end, database: database)
+            return AOFPosition(history: history.id, offset: end, database: database)
         }
 
         /// The log must have the byte at `offset`.

@@ -89,8 +89,13 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     /// The position from which this node asks a primary to continue. The history is nil if this node needs a snapshot.
     package var resumePosition: (history: String?, offset: Int64) {
-        state.withLock { ($0.isKept ? $0.resumeID : nil, $0.end) }
+        state.withLock { ($0.isKept ? $0.history.resumeID(at: $0.end) : nil, $0.end) }
     }
+
+    var filedID: String { state.withLock { $0.filedID } }
+
+    /// Whether this primary has an archive, and has logged nothing since its promotion or its start.
+    package var awaitsFirstMark: Bool { state.withLock { $0.marker != nil && $0.end == $0.history.previousEnd } }
 
     // MARK: Appending
 
@@ -164,7 +169,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
     package func markReceivedPosition() {
         state.withLock { state in
             guard state.isFileOn, state.followsPrimary else { return }
-            let position = AOFPosition(history: state.resumeID, offset: state.end, database: state.database)
+            let position = AOFPosition(history: state.filedID, offset: state.end, database: state.database)
             if state.filing.mayOweRecord { filePositionRecord(endingAt: position, &state) }
             file.mark(position)
         }
@@ -250,7 +255,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     private func filePositionRecord(endingAt position: AOFPosition?, _ state: inout State) {
         state.filing.mayOweRecord = false
-        guard state.isFileOn, let record = state.filing.takeRecord(timeline: state.timeline, history: state.resumeID)
+        guard state.isFileOn, let record = state.filing.takeRecord(timeline: state.timeline, history: state.filedID)
         else { return }
         ChangeGroup.command([Array("PING".utf8), record.encoded]).withBytes {
             file.record(Changes(bytes: $0, firstDatabase: 0, lastDatabase: 0), endingAt: position)
@@ -477,8 +482,16 @@ package final class ChangeLog: ChangeRecorder, Sendable {
 
     /// Continues the history of a primary at `offset`. All partitions must be locked.
     ///
-    /// - Parameter snapshot: after a full resynchronization, the facts of its file.
-    package func follow(_ id: String, at offset: Int64, snapshot: LoadingStatus?, _ executor: Executor) {
+    /// - Parameters:
+    ///   - branchOffset: where the history of the primary leaves that of this node; 0 if the primary has not said so.
+    ///   - snapshot: after a full resynchronization, the facts of its file.
+    package func follow(
+        _ id: String,
+        at offset: Int64,
+        branchOffset: Int64 = 0,
+        snapshot: LoadingStatus?,
+        _ executor: Executor
+    ) {
         state.withLock { state in
             if snapshot != nil || state.end != offset { state.marker?.didJump(from: state.end, to: offset) }
             state.filing.mayOweRecord = true
@@ -495,7 +508,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
                     state.unlogged.note()
                 }
                 if id != state.history.id {
-                    state.branch(to: state.history.continued(as: id, at: offset))
+                    state.branch(to: state.history.continued(as: id, at: offset, branchOffset: branchOffset))
                     state.marker?.didBranch(at: offset)
                 }
             }
@@ -541,7 +554,7 @@ package final class ChangeLog: ChangeRecorder, Sendable {
         let isNeeded = state.withLock { state in
             state.isFileOn = isOn
             // The file begins with a base, which has the record.
-            _ = state.filing.takeRecord(timeline: state.timeline, history: state.resumeID)
+            _ = state.filing.takeRecord(timeline: state.timeline, history: state.filedID)
             return state.isNeeded
         }
         executor.record(to: isNeeded ? self : nil)

@@ -9,7 +9,7 @@ package struct ReplicationHistory: Equatable, Sendable {
     package var id = randomID()
     /// The replication ID from which this history has branched, for example at a promotion; nil if there is none.
     package var previousID: String?
-    /// Both histories are equal up to this offset.
+    /// Both histories are equal up to this offset. The log of a replica that catches up can end before it.
     package var previousEnd: Int64 = 0
     /// The ID that the primary has accepted for `previousEnd`; nil if this node has branched by itself. The primary may
     /// not know `previousID`, because this node makes up an ID at each start and promotion.
@@ -26,7 +26,7 @@ package struct ReplicationHistory: Equatable, Sendable {
 
     /// The ID with which a node at `offset` asks a primary to continue. If nothing has changed since the branch, this
     /// is an older ID, because more nodes know it.
-    func resumeID(at offset: Int64) -> String { offset == previousEnd ? acceptedID ?? previousID ?? id : id }
+    func resumeID(at offset: Int64) -> String { offset <= previousEnd ? acceptedID ?? previousID ?? id : id }
 
     /// Whether a node with the first `offset` bytes of the history `id` can continue with `self`. The caller checks
     /// that the log has at least `offset` bytes.
@@ -43,8 +43,13 @@ package struct ReplicationHistory: Equatable, Sendable {
     }
 
     /// The history after a primary with the ID `newID` has agreed to continue at `offset`.
-    func continued(as newID: String, at offset: Int64) -> ReplicationHistory {
-        ReplicationHistory(
+    ///
+    /// - Parameter branchOffset: where that primary has left the accepted ID. The other IDs may have ended earlier.
+    func continued(as newID: String, at offset: Int64, branchOffset: Int64 = 0) -> ReplicationHistory {
+        guard branchOffset <= offset else {
+            return ReplicationHistory(id: newID, previousID: resumeID(at: offset), previousEnd: branchOffset)
+        }
+        return ReplicationHistory(
             id: newID,
             previousID: id,
             previousEnd: offset,
@@ -54,6 +59,6 @@ package struct ReplicationHistory: Equatable, Sendable {
     }
 
     private func ids(endedAt offset: Int64) -> [String] {
-        offset == previousEnd ? formerIDs.suffix(Self.earlierIDLimit) : []
+        offset <= previousEnd ? formerIDs.suffix(Self.earlierIDLimit) : []
     }
 }

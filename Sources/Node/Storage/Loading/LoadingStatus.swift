@@ -22,6 +22,9 @@ package struct LoadingStatus: Sendable {
     /// The replication ID in the file, and its offset; nil if it has none.
     package var history: String?
     package var historyOffset: Int64 = 0
+    /// The numbers of the replication IDs from which a file of version 1.3 has reached its last offset without a change.
+    /// Its last ID may be that of a new primary which had not begun a timeline yet.
+    package private(set) var earlierHistories: Set<UInt64> = []
     private var positionRecord = PositionRecord()
     /// The database that the replication stream had selected.
     package var streamDatabase = 0
@@ -57,6 +60,13 @@ package struct LoadingStatus: Sendable {
     /// Notes where the data end in the replication history.
     mutating func note(_ position: AOFPosition) {
         (history, historyOffset, streamDatabase) = (position.history, position.offset, position.database)
+    }
+
+    /// Notes the next position of the append-only file. `former` is nil if a command lies between the two.
+    mutating func noteStep(from former: AOFPosition?, to position: AOFPosition) {
+        if former?.offset != position.offset { earlierHistories = [] }
+        guard let former, positionRecord.timeline(endingIn: former.history) == 0 else { return }
+        earlierHistories.insert(ReplicationHistory.number(of: former.history))
     }
 
     mutating func note(positionRecord bytes: Bytes) { positionRecord = PositionRecord(bytes) ?? PositionRecord() }

@@ -246,7 +246,9 @@ extension Storage {
                     }
                     position = nil
                 case .logOffset(let offset): logOffset = offset
-                case .position(let noted): position = noted
+                case .position(let noted):
+                    let former = exchange(&position, with: noted)
+                    loading.withLock { $0.noteStep(from: former, to: noted) }
                 case .timestamp: break
                 }
             }

@@ -70,7 +70,7 @@ struct DumpHeader: Sendable {
         let record = PositionRecord(
             shard: position.shard,
             timeline: position.timeline,
-            history: isBase ? log.resumePosition.history : history
+            history: isBase ? log.filedID : history
         )
         if !record.isEmpty { positionRecord = record.encoded }
         if let history, !isBase {
