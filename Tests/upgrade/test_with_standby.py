@@ -36,6 +36,16 @@ def started():
         server.kill()
 
 
+def restart_and_promote(cluster, shard, command):
+    replica, primary = cluster.replica(shard), cluster.primaries[shard].id
+    assert replica.stop() == 0
+    replica.start_as(command)
+    cluster.wait_for_replicas()
+    # CLUSTER FAILOVER needs the link of the bus, which can come after that of the replication.
+    wait_for_value("connected", lambda: replica.nodes()[primary][7])
+    cluster.fail_over(shard)
+
+
 def test_both_versions_follow_a_source_with_both(archive, started, tmp_path):
     def start(kind, *options, **_):
         started.append(Member(kind, tmp_path / str(len(started)), *options))
@@ -67,10 +77,7 @@ def test_both_versions_follow_a_source_with_both(archive, started, tmp_path):
     for command in nodes.APUS, EARLIER:
         for shard in range(2):
             for _ in range(2):
-                assert cluster.replica(shard).stop() == 0
-                cluster.replica(shard).start_as(command)
-                cluster.wait_for_replicas()
-                cluster.fail_over(shard)
+                restart_and_promote(cluster, shard, command)
                 write_and_follow(nodes.APUS)
             # In the first round, the two ends of these moves have different versions.
             cluster.move_atomically("{b}", 1)
@@ -102,10 +109,7 @@ def test_single_shard_databases_last_through_the_upgrade_and_the_way_back(archiv
         standby.start_as(command)
         for shard in range(3):
             for _ in range(2):
-                assert cluster.replica(shard).stop() == 0
-                cluster.replica(shard).start_as(command)
-                cluster.wait_for_replicas()
-                cluster.fail_over(shard)
+                restart_and_promote(cluster, shard, command)
             rule, count = next(rules), next(counts)
             with connect(cluster, 8) as wire:
                 wait_for_value("OK", partial(wire.call, "CONFIG", "SET", NAME, rule))
