@@ -65,7 +65,9 @@ package struct LoadingStatus: Sendable {
     /// Notes the next position of the append-only file. `former` is nil if a command lies between the two.
     mutating func noteStep(from former: AOFPosition?, to position: AOFPosition) {
         if former?.offset != position.offset { earlierHistories = [] }
-        guard let former, positionRecord.timeline(endingIn: former.history) == 0 else { return }
+        // In a file of this version, bytes under a new ID without a new record come from a primary without an archive.
+        guard let former, former.offset == position.offset || positionRecord.timeline(endingIn: former.history) == 0
+        else { return }
         earlierHistories.insert(ReplicationHistory.number(of: former.history))
     }
 
