@@ -301,8 +301,9 @@ package final class Replication: Sendable {
         adoptShard(of: core.conditions.read { $0.slotMap })
         slowDownWrites(executor)
         caches.pace(self, at: now)
+        // A tick just after a change still has the former configuration, and can set a refusal that the next one must end.
         if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0
-            || core.conditions.current.awaitsReplicas
+            || core.conditions.read({ $0.awaitsReplicas || $0.writeRefusal == .tooFewReplicas })
         {
             updateWriteRefusal(configuration)
         }
