@@ -160,7 +160,7 @@ def test_a_failover_by_hand_is_advised_only_if_no_election_comes(start):
     remedy = findings(replica)["unreachable-node"]["remedy"]
     assert "An election is coming" in remedy and "failover" not in remedy.lower()
     assert "too-few-voters" not in findings(replica)
-    assert "0 keys, and unknown keys of 1 silent shard. 1 node is down\n" in run("status", replica, code=2).stdout
+    assert "0 keys, and unknown keys of 1 silent shard" in run("status", replica, code=2).stdout
 
     replica.call("CONFIG", "SET", "cluster-replica-no-failover", "yes")
     wait_for(lambda: "cluster failover" in findings(replica)["unreachable-node"]["remedy"])

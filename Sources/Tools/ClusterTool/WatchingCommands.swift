@@ -122,8 +122,6 @@ extension ClusterStatus {
         let errorCount = findings.count(where: \.isError)
         let silentCount = shards.count { $0.slotCount > 0 && $0.nodes[0].health == "down" }
         let unknown = silentCount == 0 ? "" : ", and unknown keys of \(counted(silentCount, "silent shard"))"
-        let downCount = nodes.count { $0.health == "down" }
-        let down = downCount == 0 ? "" : ". \(counted(downCount, "node")) \(downCount == 1 ? "is" : "are") down"
         let summary =
             "Cluster \(state): \(counted(shards.count { $0.slotCount > 0 }, "shard")), \(counted(nodes.count, "node")), \(coveredSlots) of 16384 slots, \(counted(keys, "key"))"
         let hint =
@@ -141,7 +139,7 @@ extension ClusterStatus {
                 standby.role == "superseded" ? "Superseded" : "Standby of \(standby.source): \(standby.role)\(lag)"
             return title + (standby.error.map { ". \($0)" } ?? "")
         }
-        let head: [String] = [summary + unknown + down, restorable, following, ""].compactMap(\.self)
+        let head: [String] = [summary + unknown, restorable, following, ""].compactMap(\.self)
         return head + table + databaseLines + (findings.isEmpty ? [] : [""] + errors + [Terminal.completing(hint)])
     }
 
