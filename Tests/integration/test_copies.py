@@ -69,7 +69,9 @@ def restore(node):
 def start_copy(start, original, *options):
     """Starts a copy of a node's folder at another address."""
     clone = start("apus", *options, cluster=True, start=False)
-    shutil.copytree(original.folder, clone.folder, dirs_exist_ok=True, ignore=shutil.ignore_patterns("*.log"))
+    # The temporary files of a running node can vanish during the copy.
+    skipped = shutil.ignore_patterns("*.log", "*.draft", "*.tmp-*")
+    shutil.copytree(original.folder, clone.folder, dirs_exist_ok=True, ignore=skipped)
     return clone.start()
 
 

@@ -193,8 +193,10 @@ def test_the_plan_says_when_its_list_of_transactions_may_be_incomplete(plain, ar
     lost, stuck, left = plain.primaries
     archive.catch_up()
     kill(lost)
+    stuck.pause()
     shutil.rmtree(stuck.folder / "archive-spool")
     (stuck.folder / "archive-spool").touch()
+    stuck.resume()
 
     assert f"may lack the last log of {stuck.host}:{stuck.port}" in tool.run("recover", left, "--dry-run").stdout
 
