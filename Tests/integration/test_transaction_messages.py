@@ -136,6 +136,30 @@ def test_a_planned_failover_waits_for_the_messages_of_a_commit(start, workers, w
         assert_hears(subscriber, "rpush", "committed")
 
 
+@pytest.mark.parametrize("entry_shard", [1, 2], ids=["publisher", "other"])
+def test_the_publish_of_a_script_begins_on_its_entry_node_although_a_slow_commit_is_recovered(
+    start, workers, entry_shard
+):
+    options = ("--appendonly", "yes", "--appendfsync", "always")
+    cluster = Cluster([start_member(start, *options, workers=workers) for _ in range(3)])
+    source = """local old = redis.call('GET', KEYS[1]) local count = redis.call('INCR', KEYS[2])
+        redis.call('PUBLISH', 'plain', count) return redis.call('INCR', KEYS[1])"""
+    with cluster.connections:
+        slow, entry = cluster.primaries[0], cluster.primaries[entry_shard]
+        subscribers = [cluster.connections.enter_context(node.wire()) for node in cluster.nodes]
+        assert [each.call("SUBSCRIBE", "plain")[2] for each in subscribers] == [1] * 3
+        wire = cluster.connect(entry)
+        assert wire.call("EVAL", source, 2, "{b}", "{c}") == 1
+        slow.call("DEBUG", "AOF-FLUSH-SLEEP", 1_500_000)
+
+        assert wire.call("EVAL", source, 2, "{b}", "{c}") == 2
+        assert isinstance(wire.call("PUBLISH", "plain", "next"), int)
+
+        assert [[each.read()[-1] for _ in range(3)] for each in subscribers] == [[b"1", b"2", b"next"]] * 3
+        senders = [node for node in cluster.nodes if b"publish_sent" in node.call("CLUSTER", "INFO")]
+        assert senders == [entry]
+
+
 class TestFullDisk:
     @pytest.fixture
     def cluster(self, start, workers):

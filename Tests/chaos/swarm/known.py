@@ -27,14 +27,7 @@ class KnownFault:
         return fits and self.features <= features and self.faults.issubset(during.faults)
 
 
-KNOWN_FAULTS: tuple[KnownFault, ...] = (
-    KnownFault(
-        "On a slow disk, the PUBLISH of a script can begin on its shard, and the client's next PUBLISH overtakes it.",
-        frozenset({Fault.STRAIN}),
-        {Check.HISTORY: r"messages after a later one of their publisher: .*"},
-        frozenset({Feature.MESSAGES, Feature.SYNC_ALWAYS}),
-    ),
-)
+KNOWN_FAULTS: tuple[KnownFault, ...] = ()
 
 
 def explanation(finding: Finding, features: frozenset[Feature], during: Round) -> KnownFault | None:

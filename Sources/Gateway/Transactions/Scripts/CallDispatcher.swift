@@ -13,7 +13,7 @@ final class CallDispatcher {
     /// Whether a call could not have run in a script on one shard, whatever its keys.
     var hasUsedKeyspace = false
     var lockedDatabases = DatabaseMask()
-    private var publishingNode: NodeID?
+    private(set) var publishingNode: NodeID?
     private let copyByteLimit: Int
 
     init(_ channel: StepChannel, _ plan: LockPlan, databaseCount: Int, copyByteLimit: Int) {

@@ -174,7 +174,7 @@ final class ScriptAttempt: Attempt {
     /// true.
     private func commitEffects() throws(AttemptFailure) -> Commitment {
         try channel.requireScriptSupport()
-        let proposal = ScriptProposal(channel)
+        let proposal = ScriptProposal(channel, publisher: dispatcher.publishingNode)
         commit = TwoPhaseCommit(proposal, state.context, channel.transport, until: task.deadline)
         try task.beginWait(.command)
         while true {

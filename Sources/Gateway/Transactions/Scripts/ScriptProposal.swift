@@ -8,13 +8,15 @@ struct ScriptProposal: Proposal {
     let writes: Bool
     private let channel: StepChannel
 
-    init(_ channel: StepChannel) {
+    init(_ channel: StepChannel, publisher: NodeID?) {
         self.channel = channel
         let shards = channel.shards.filter { $0.callCount > 0 }
         let affected = shards.filter { $0.hasChanges || $0.hasMessages }.map(\.node)
-        // The entry node's own shard saves a round trip as a participant, which gets two steps.
+        // The entry node's own shard saves a round trip as a participant, which gets two steps. Another publisher must be
+        // the home, because `Recovery` can commit a participant, whose messages then do not begin on the entry node.
         let primaries = affected.filter(channel.topology.isPrimary)
-        let home = primaries.first { $0 != channel.topology.map.ownID } ?? primaries.first ?? affected.first
+        let others = primaries.filter { $0 != channel.topology.map.ownID }
+        let home = others.first { $0 == publisher } ?? others.first ?? primaries.first ?? affected.first
         writes = shards.contains(where: \.hasChanges)
         roles = CommitRoles(
             home: home,

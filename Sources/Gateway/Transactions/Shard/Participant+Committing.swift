@@ -37,7 +37,7 @@ extension Participant {
         if prepared.heldUnder == nil {
             log(.release(request.id))
             shard.willCommit(completion.ownStatements)
-            shard.holdMessagesOfCommit()
+            shard.holdMessagesOfCommit(isRecovering: !request.isForClient)
         }
         let start = shard.reply.mark
         completion.run(decidedAt: request.time, session, shard)

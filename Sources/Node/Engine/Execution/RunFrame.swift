@@ -48,6 +48,8 @@ struct RunFrame {
     var heldMessages: [(publication: Publication, isSharded: Bool)]?
     /// Set while a step commits a transaction across shards. Its messages and key events wait until that is safe.
     var commitMessages: [HeldMessage]?
+    /// Whether that step recovers its commit. Any node can send such a step, so the messages are not relayed to it.
+    var isRecoveringCommit = false
     /// Set while commands run on the keys of other shards.
     var overlay: (any KeyOverlay)?
     /// Set while the commands can be undone. The executor owns it.

@@ -54,7 +54,7 @@ public final class Broker {
             return core.channels.receiverCount(of: channel, sharded: sharded)
         }
         // The messages of a shard channel all begin at the owner of its slot.
-        if !sharded, executor.isRouted, executor.session?.router?.relays(message, to: channel) == true {
+        if !sharded, executor.isRouted, router?.relays(message, to: channel) == true {
             return core.channels.receiverCount(of: channel, sharded: false)
         }
         if core.messageGate.isClosed, queues(HeldMessage(publication, sharded ? .sharded : .plain)) {
@@ -68,6 +68,9 @@ public final class Broker {
         }
         return count
     }
+
+    /// The way to the entry node of the running command's client.
+    private var router: (any SessionRouter)? { executor.frame.isRecoveringCommit ? nil : executor.session?.router }
 
     /// Publishes a message that another node has relayed. No command may be running.
     package func publishRelayed(_ message: Bytes, to channel: Bytes) {
@@ -177,11 +180,12 @@ public final class Broker {
 
     /// Passes on the messages of the commit that the session's step has just recorded. Its partitions must still be
     /// locked, so that no later event of its keys comes first.
-    func concludeCommit(of session: Session) {
+    func concludeCommit() {
+        defer { executor.frame.isRecoveringCommit = false }
         guard var messages = executor.frame.commitMessages.take(), !messages.isEmpty else { return }
         guard let point = executor.host.openCommitPoint else { return messages.forEach(release) }
         let plain = messages.filter { $0.kind == .plain }
-        if !plain.isEmpty, session.router?.relaysWithReply(CommittedMessages(messages: plain, point: point)) == true {
+        if !plain.isEmpty, router?.relaysWithReply(CommittedMessages(messages: plain, point: point)) == true {
             messages.removeAll { $0.kind == .plain }
         }
         if !messages.isEmpty { publishWhenSafe(CommittedMessages(messages: messages, point: point)) }
@@ -215,6 +219,8 @@ public final class Broker {
     @inline(never)
     private func queues(_ message: HeldMessage) -> Bool {
         guard !makesCopies else { return false }
+        // A message may pass an overdue commit, but not one that has just become safe, whose client has its reply.
+        if message.kind == .plain, canReleaseMessages { releaseSafeMessages() }
         let isTaken = core.messageGate.takes(message) {
             executor.report("Messages are dropped, because too many wait for the commit of a transaction across shards")
         }

@@ -23,7 +23,7 @@ extension ShardAccess {
             return .postponed(postponement)
         }
         executor.recordEffects()
-        if executor.frame.commitMessages != nil { executor.broker.concludeCommit(of: session) }
+        if executor.frame.commitMessages != nil { executor.broker.concludeCommit() }
         session.lastCommand = TransactionCommands.exec
         if executor.attend(session, since: mark, ticks: 0) { return .suspended }
         return session.obstacles.contains(.killed) ? .closes : nil
@@ -45,9 +45,9 @@ extension ShardAccess {
     }
 
     /// Holds the messages and key events of the rest of `perform` until its changes are safe.
-    package func holdMessagesOfCommit() {
+    package func holdMessagesOfCommit(isRecovering: Bool = false) {
         assert(executor.frame.commitMessages == nil)
-        executor.frame.commitMessages = []
+        (executor.frame.commitMessages, executor.frame.isRecoveringCommit) = ([], isRecovering)
     }
 
     /// Whether the commit so far has no message or event, and would make the same changes if it had to run again.
