@@ -5,9 +5,10 @@ import time
 
 import pytest
 
+from gateways import Cluster, start_member
 from nodes import join, wait_for_cluster
 from replicas import connected_nodes
-from wire import command, wait_for
+from wire import command, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -84,6 +85,30 @@ def lose_quorum(node):
         wire.until(b"FULLRESYNC")
     assert node.call("FUNCTION", "FLUSH") == "OK"
     assert node.call("CONFIG", "SET", "replica-write-quorum", 1, "replica-write-quorum-timeout", 200) == "OK"
+
+
+def test_a_reply_without_keys_outlasts_the_end_of_the_lease(start, workers):
+    options = (*ALWAYS, "--replica-write-quorum", 1, "--cluster-node-timeout", 2000)
+    cluster = Cluster([start_member(start, *options, workers=workers) for _ in range(6)])
+    primary, *others = cluster.nodes
+    wait_for_value("OK", lambda: primary.call("SET", "{b}", 0))
+    primary.call("DEBUG", "AOF-FLUSH-SLEEP", 100_000)
+    for node in others:
+        node.pause()
+
+    with cluster.connections, primary.wire() as reader:
+
+        def has_lost_its_lease():
+            """Two writes keep the disk busy for longer than the first reply waits."""
+            for _ in range(2):
+                cluster.connections.enter_context(primary.wire()).send(command("INCR", "{b}"))
+                reader.send(command("CLUSTER", "INFO"))
+                time.sleep(0.02)
+            replies = [reader.read(), reader.read()]
+            assert all(isinstance(reply, bytes) for reply in replies), replies
+            return b"cluster_state:fail" in replies[1]
+
+        wait_for(has_lost_its_lease, 30, 0, "the primary stops serving")
 
 
 class TestWithoutReplicas:

@@ -10,4 +10,6 @@ struct HeldReplies {
     /// Whether older replies were pending already. The client may have got a part of them, and could not understand an
     /// error that follows.
     let followsOthers: Bool
+    /// Whether a reply concerns keys. Other replies, such as that of INFO, wait only for the disk, and need no lease.
+    var usesKeys = false
 }

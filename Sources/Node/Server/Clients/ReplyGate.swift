@@ -78,6 +78,8 @@ struct ReplyGate {
         clients.filter { $0.held?.fileOffset ?? 0 > syncedOffset }
     }
 
+    var clientsUsingKeys: [Client] { clients.filter { $0.held?.usesKeys == true } }
+
     /// Removes and returns all clients. Their replies stay held, so the caller must close them.
     mutating func takeAll() -> [Client] { exchange(&clients, with: []) }
 

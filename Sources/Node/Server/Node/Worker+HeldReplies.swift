@@ -72,6 +72,7 @@ extension Worker {
         let file = node.storage.appendOnlyFile.holdsReplies ? node.storage.appendOnlyFile.endOffset : nil
         let deadline = executor.now + Int64(configuration.replicaWriteQuorumMilliseconds)
         replyGate.hold(client, fileOffset: file, logOffset: log, deadline: deadline, followsOthers: followsOthers)
+        if !content.isEmpty { client.held?.usesKeys = true }
         node.replication.writeQuorum.askReplicas(node.replication, upTo: log ?? 0)
     }
 
@@ -90,9 +91,7 @@ extension Worker {
     /// Sends the replies that need not wait any more.
     func releaseReplies() {
         // Another node may have replaced this one, without the last changes.
-        guard !node.replication.writeQuorum.isOn || !executor.hasLeaseEnded else {
-            return abandonReplies(of: replyGate.takeAll())
-        }
+        if node.replication.writeQuorum.isOn, executor.hasLeaseEnded { abandonReplies(of: replyGate.clientsUsingKeys) }
         let released = replyGate.takeReleased(syncedOffset: node.storage.appendOnlyFile.syncedOffset) {
             node.replication.writeQuorum.hasConfirmed($0)
         }
