@@ -14,7 +14,7 @@ private let idle = Command("idle", "", arity: .exactly(1), flags: [], group: .ge
 }
 
 @Suite struct `A refusal for too few replicas` {
-    @Test func `ends although a tick has had the former configuration`() throws {
+    @Test func `follows the configuration of the node, although a tick has the former one`() throws {
         let present = Configuration()
         var former = present
         former.replicaWriteQuorum = 1
@@ -26,10 +26,11 @@ private let idle = Command("idle", "", arity: .exactly(1), flags: [], group: .ge
         )
 
         let refusals = [former, present].map { configuration in
+            node.core.conditions.change { $0.writeRefusal = .tooFewReplicas }
             node.replication.tick(node.workers[0].executor, configuration)
             return node.core.conditions.current.writeRefusal
         }
 
-        #expect(refusals == [.tooFewReplicas, nil])
+        #expect(refusals == [nil, nil])
     }
 }

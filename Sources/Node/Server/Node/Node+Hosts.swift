@@ -8,7 +8,7 @@ internal import ApusStorage
 internal import ApusSystem
 
 extension Node: StorageHost {
-    func writeRefusalDidChange() { replication.updateWriteRefusal(configuration.current) }
+    func writeRefusalDidChange() { replication.updateWriteRefusal() }
     func diskStateDidChange(_ executor: Executor) { executor.worker.diskStateDidChange() }
     func markReceivedPosition(_ executor: Executor) { executor.worker.markReceivedPosition() }
     func replayDidFail(_ executor: Executor) { executor.worker.changeDidFail(of: nil) }

@@ -174,8 +174,8 @@ package final class Node: @unchecked Sendable {
         warnOfOpenBus(configuration)
         storage.adopt(configuration, executor)
         replication.caches.adopt(own: configuration.cacheDatabases.mask)
-        replication.updateWriteRefusal(configuration)
-        replication.updateRole(configuration)
+        replication.updateWriteRefusal()
+        replication.updateRole()
     }
 
     /// Applies `maxmemory`. A replica ignores it by default, because the primary decides which keys are evicted.

@@ -50,7 +50,7 @@ extension Worker {
         }
         node.replication.adoptShard(of: core.conditions.current.slotMap)
         markReceivedPosition()
-        node.replication.updateRole(node.configuration.current)
+        node.replication.updateRole()
         node.log.notice("MASTER <-> REPLICA sync: Finished with success")
         confirmToPrimary()
         client.isReadable = true
@@ -206,7 +206,7 @@ extension Worker {
         let now = executor.now
         node.log.warning("Connection with master lost.")
         node.replication.changeStatus(link) { ($0.phase, $0.downSince) = (.connect, now) }
-        node.replication.updateRole(node.configuration.current)
+        node.replication.updateRole()
         link.didClose()
     }
 }

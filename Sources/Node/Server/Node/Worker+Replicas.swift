@@ -140,7 +140,7 @@ extension Worker {
         }
         // With `min-replicas-to-write` or a write quorum, writes may be possible again.
         if core.conditions.read({ $0.writeRefusal == .tooFewReplicas || $0.awaitsReplicas }) {
-            node.replication.updateWriteRefusal(configuration)
+            node.replication.updateWriteRefusal()
         }
         node.storage.confirmationWaits.answer(now: now)
         node.replication.writeQuorum.replicaDidConfirm(client.id, offset: offset, node.replication)

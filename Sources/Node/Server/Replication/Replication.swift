@@ -301,11 +301,11 @@ package final class Replication: Sendable {
         adoptShard(of: core.conditions.read { $0.slotMap })
         slowDownWrites(executor)
         caches.pace(self, at: now)
-        // A tick just after a change still has the former configuration, and can set a refusal that the next one must end.
+        // A call beside a change of the configuration can leave a refusal, which the next tick must end.
         if configuration.minReplicasToWrite > 0 || configuration.replicaWriteQuorum > 0
             || core.conditions.read({ $0.awaitsReplicas || $0.writeRefusal == .tooFewReplicas })
         {
-            updateWriteRefusal(configuration)
+            updateWriteRefusal()
         }
         let (isPingDue, isForgotten) = state.withLock { state in
             let isDue = now - state.lastPing >= Int64(configuration.replicaPingSeconds) * 1000
@@ -316,12 +316,12 @@ package final class Replication: Sendable {
             return (isDue && !state.replicas.isEmpty && state.primary == nil, isOld)
         }
         // A PING would begin a timeline. Without a lease, its claim could outrank that of the primary that goes on.
-        if isPingDue, core.conditions.read({ $0.pauses.isEmpty }),
-            Clock.bootMilliseconds() < core.conditions.leaseEnd || !storage.changeLog.awaitsFirstMark
-        {
-            storage.changeLog.append(command: "PING")
+        if core.conditions.read({ $0.pauses.isEmpty }) {
+            if isPingDue, !executor.hasLeaseEnded || !storage.changeLog.awaitsFirstMark {
+                storage.changeLog.append(command: "PING")
+            }
+            storage.changeLog.breakTimelineIfDue()
         }
-        if core.conditions.read({ $0.pauses.isEmpty }) { storage.changeLog.breakTimelineIfDue() }
         guard isForgotten, storage.changeLog.marker == nil else { return }
         log.notice(
             "Replication backlog freed after \(configuration.backlogLifetimeSeconds) seconds without replicas"
@@ -352,8 +352,8 @@ package final class Replication: Sendable {
 
     /// Refuses writes while the disk fails, and while a primary has too few replicas. Just after a promotion, writes
     /// wait for the write quorum instead, because clients do not retry after NOREPLICAS.
-    func updateWriteRefusal(_ configuration: Configuration) {
-        let now = Clock.steadyMilliseconds()
+    func updateWriteRefusal() {
+        let (configuration, now) = (storage.configuration.current, Clock.steadyMilliseconds())
         let (isReplica, quorum) = (primary != nil, configuration.replicaWriteQuorum)
         let hasGoodReplicas = isReplica || hasGoodReplicas(configuration, now: now)
         let hasReplicas = hasGoodReplicas && (isReplica || quorum == 0 || offset(confirmedBy: quorum) != nil)
@@ -423,8 +423,8 @@ package final class Replication: Sendable {
             // The old link ends its loading in a moment, so clients wait instead of getting errors.
             if conditions.keepsOldData { conditions.loadingDelayEnd = now + 1000 }
         }
-        updateRole(storage.configuration.current)
-        updateWriteRefusal(storage.configuration.current)
+        updateRole()
+        updateWriteRefusal()
         executor.learnConditions()
         executor.applyExpiryMode()
         host.roleDidChange(isReplica: primary != nil, executor)
@@ -455,8 +455,8 @@ package final class Replication: Sendable {
     }
 
     /// Publishes what clients may do while this node is a replica.
-    func updateRole(_ configuration: Configuration) {
-        let isReplica = primary != nil
+    func updateRole() {
+        let (configuration, isReplica) = (storage.configuration.current, primary != nil)
         let isStale = isReplica && !configuration.replicaServesStaleData && status.phase != .connected
         let isReadOnly = isReplica && configuration.isReplicaReadOnly
         writeQuorum.update(size: configuration.replicaWriteQuorum, isPrimary: !isReplica)
