@@ -106,10 +106,10 @@ crash() { timeout 7200 "$python" Tests/crash/crash.py --seed "$FUZZ_SEED" "$@"; 
 # The swarm shares modules with other tests. It limits each of its waits, so it needs no timeout.
 swarm_modules=Tests/integration:Tests/fuzz:Tests/crash
 
-# Optimizes as a release build does, but keeps all assertions.
+# Optimizes, but keeps all assertions. It inlines less than a release build, which saves more time than its runs lose.
 build_with_assertions() {
     [ -n "${APUS_SERVER:-}" ] || swift_build -c release --scratch-path .build/asserting -debug-info-format none \
-        -Xswiftc -assert-config -Xswiftc Debug --product apus
+        -Xswiftc -assert-config -Xswiftc Debug -Xswiftc -Osize -Xswiftc -Xllvm -Xswiftc -sil-disable-pass=cmo --product apus
 }
 
 lockstep() { PYTHONPATH=$swarm_modules "$python" Tests/chaos/lockstep.py "$@"; }
