@@ -232,7 +232,7 @@ class TestRemovedKeys:
 
 def test_a_script_gets_no_normal_reply_before_its_messages_are_sent(cluster):
     source = """redis.call('RPUSH', KEYS[1], 'new') redis.call('ECHO', '')
-        redis.call('RPUSH', KEYS[2], 'new') redis.call('PUBLISH', 'news', 1) return {}"""
+        redis.call('RPUSH', KEYS[2], 'new') redis.call('SPUBLISH', '{c}news', 1) return {}"""
     cluster.configure("gateway-timeout", 4000)
     transaction = OpenTransaction(cluster, "script", KEYS[:2], source=source).stop_after_decision()
 
