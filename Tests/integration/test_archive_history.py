@@ -117,6 +117,9 @@ def test_an_idle_former_primary_does_not_outrank_its_successor(start, archive, v
     new = start("apus", *archive.options, "--replicaof", *old.address)
     old.call("SET", "n", "old")
     wait_for_status("ok", old, new)
+    if way == "restarted":
+        # A kill loses the log that is not in the spool yet. The replica spools only what follows its full copy.
+        archive.catch_up()
     if way != "running":
         old.pause()
     new.call("REPLICAOF", "NO", "ONE")
