@@ -14,6 +14,7 @@ from wire import Closed, command, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 FORMS = ["MULTI", "script"]
+ALWAYS = ("--appendonly", "yes", "--appendfsync", "always")
 NEWS = ("SPUBLISH", "{c}news", "committed")
 ANNOUNCING = SCRIPT.replace("return lengths", f"redis.call{NEWS} return lengths")
 
@@ -116,7 +117,7 @@ def test_only_the_successor_publishes_a_commit_that_a_failover_takes_back(cluste
 
 @pytest.mark.parametrize("way", ["command", "shutdown"])
 def test_a_planned_failover_waits_for_the_messages_of_a_commit(start, workers, way):
-    options = ("--appendonly", "yes", "--appendfsync", "always", "--shutdown-on-sigterm", "failover")
+    options = (*ALWAYS, "--shutdown-on-sigterm", "failover")
     cluster = Cluster([start_member(start, *options, workers=workers) for _ in range(6)])
     with cluster.connections:
         transaction, subscriber = decide(cluster, "MULTI")
@@ -140,8 +141,7 @@ def test_a_planned_failover_waits_for_the_messages_of_a_commit(start, workers, w
 def test_the_publish_of_a_script_begins_on_its_entry_node_although_a_slow_commit_is_recovered(
     start, workers, entry_shard
 ):
-    options = ("--appendonly", "yes", "--appendfsync", "always")
-    cluster = Cluster([start_member(start, *options, workers=workers) for _ in range(3)])
+    cluster = Cluster([start_member(start, *ALWAYS, workers=workers) for _ in range(3)])
     source = """local old = redis.call('GET', KEYS[1]) local count = redis.call('INCR', KEYS[2])
         redis.call('PUBLISH', 'plain', count) return redis.call('INCR', KEYS[1])"""
     with cluster.connections:
@@ -163,8 +163,7 @@ def test_the_publish_of_a_script_begins_on_its_entry_node_although_a_slow_commit
 class TestFullDisk:
     @pytest.fixture
     def cluster(self, start, workers):
-        options = ("--appendonly", "yes", "--appendfsync", "always")
-        cluster = Cluster([start_member(start, *options, workers=workers) for _ in range(3)])
+        cluster = Cluster([start_member(start, *ALWAYS, workers=workers) for _ in range(3)])
         with cluster.connections:
             yield cluster
 
