@@ -5,7 +5,6 @@
 
 package import ApusArchive
 package import ApusCluster
-internal import ApusProtocol
 
 package struct TimelineWriter: Sendable {
     /// The timeline to which the end of the log belongs.

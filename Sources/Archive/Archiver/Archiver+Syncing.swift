@@ -1,6 +1,5 @@
 // Decides who waits for the disk of the spool, and for how long (docs/internals/archive.md, "A slow disk").
 
-internal import ApusEngine
 internal import ApusStorage
 internal import ApusSystem
 internal import Glibc

@@ -3,7 +3,6 @@
 internal import ApusAdmin
 package import ApusArchive
 internal import ApusCommands
-internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem

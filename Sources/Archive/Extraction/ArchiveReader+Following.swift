@@ -1,12 +1,10 @@
 // Begins a feed at a time of the archive, with or without a copy of the data of that time.
 
 package import ApusArchive
-internal import ApusConfiguration
 package import ApusFeed
 internal import ApusLogFormat
 internal import ApusNodeCommands
 package import ApusProtocol
-internal import ApusStorage
 
 extension ArchiveReader {
     package var archiveID: UInt64 { archive.id }

@@ -4,8 +4,6 @@ package import ApusAdmin
 package import ApusArchive
 internal import ApusCluster
 package import ApusConfiguration
-internal import ApusProtocol
-internal import ApusSystem
 internal import ApusTransactions
 
 package struct ArchiveReader: Sendable {

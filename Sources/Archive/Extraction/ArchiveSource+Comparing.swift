@@ -4,7 +4,6 @@ package import ApusAdmin
 internal import ApusArchive
 package import ApusCluster
 package import ApusCoordination
-internal import ApusLogFormat
 internal import ApusProtocol
 internal import ApusTransactions
 

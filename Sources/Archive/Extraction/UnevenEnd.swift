@@ -4,7 +4,6 @@ internal import ApusAdmin
 internal import ApusArchive
 internal import ApusCluster
 internal import ApusFeed
-internal import ApusProtocol
 
 package struct UnevenEnd: CustomStringConvertible {
     /// The count of changes ends here, so that the search stays short.

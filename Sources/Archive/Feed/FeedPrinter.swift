@@ -3,7 +3,6 @@
 internal import ApusArchive
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusEngine
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusStorage

@@ -7,9 +7,7 @@ internal import ApusArchiveRules
 internal import ApusArchiver
 internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusExtraction
 internal import ApusFeed
-internal import ApusLink
 internal import ApusServer
 internal import ApusStorage
 internal import ApusSystem

@@ -1,6 +1,5 @@
 // Stores the RDB files of a copy in a standby, batch by batch.
 
-internal import ApusArchive
 internal import ApusCommands
 internal import ApusFeatures
 internal import ApusLink

@@ -10,7 +10,6 @@ internal import ApusEngine
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusServer
-internal import ApusStorage
 internal import ApusSystem
 
 extension LocalData {

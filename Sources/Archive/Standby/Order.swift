@@ -1,6 +1,5 @@
 // The requests of `apus cluster` to the applier, as the words after CLUSTER STANDBY and a token. Each may be repeated.
 
-internal import ApusArchive
 internal import ApusConfiguration
 
 enum Order: Sendable {

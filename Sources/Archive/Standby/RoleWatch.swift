@@ -1,6 +1,5 @@
 // Lets a node check the record of its own shard. Each shard does so alone, because the others may be lost.
 
-internal import ApusArchive
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine

@@ -6,8 +6,6 @@ internal import ApusArchive
 internal import ApusArchiveRules
 internal import ApusArchiver
 internal import ApusConfiguration
-internal import ApusEngine
-internal import ApusFeed
 internal import ApusServer
 internal import ApusStorage
 internal import ApusSystem

@@ -5,8 +5,6 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
-internal import ApusServer
-internal import ApusSystem
 
 extension Metric {
     static let commands = MetricSection("Commandstats", isDefault: false, needs: .commands) {

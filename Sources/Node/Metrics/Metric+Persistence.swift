@@ -1,7 +1,6 @@
 // The metrics about saving, loading and the append-only file.
 
 internal import ApusEngine
-internal import ApusPersistence
 internal import ApusServer
 internal import ApusStorage
 internal import ApusSystem

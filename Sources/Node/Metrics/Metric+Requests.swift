@@ -2,7 +2,6 @@
 
 internal import ApusCluster
 internal import ApusEngine
-internal import ApusServer
 
 extension Metric {
     static let requestDurations = family(

@@ -4,7 +4,6 @@ internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusProtocol
 internal import ApusServer
 internal import ApusSystem
 internal import Glibc

@@ -3,7 +3,6 @@
 internal import ApusArchiveRules
 internal import ApusArchiver
 internal import ApusCluster
-internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 package import ApusServer

@@ -3,7 +3,6 @@
 internal import ApusCommands
 package import ApusEngine
 internal import ApusGateway
-internal import ApusProtocol
 package import ApusServer
 internal import ApusSystem
 

@@ -3,7 +3,6 @@
 internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
-internal import ApusServer
 
 enum CommandCommand {
     static let all = [command]

@@ -5,7 +5,6 @@ internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusSystem
-internal import Synchronization
 
 extension ReplicationCommands {
     static let failover = Command(

@@ -2,7 +2,6 @@
 
 internal import ApusCommands
 internal import ApusConfiguration
-internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
 internal import ApusStorage

@@ -1,6 +1,5 @@
 // The file beside nodes.conf in which a node keeps the entries of CLUSTER EVERYWHERE.
 
-internal import ApusCluster
 package import ApusConfiguration
 package import ApusCoordination
 package import ApusSystem

@@ -2,8 +2,6 @@
 //
 // Wall clocks step both ways. So a wall time can name several moments, or none, and only a logical time is always unique.
 
-internal import ApusCluster
-
 extension Catalog {
     /// The median of the wall clocks of the primaries, so that one wrong clock does not count.
     package func wallTime(at time: Int64) -> Int64 {

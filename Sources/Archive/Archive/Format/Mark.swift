@@ -1,7 +1,6 @@
 // The entries that the archive adds to the replication stream. Each is the argument of a PING, which Redis ignores.
 
 package import ApusProtocol
-internal import ApusSystem
 
 /// Gives its time to the changes that follow it.
 package struct Mark: Equatable, Sendable {

@@ -3,8 +3,6 @@
 // Each timeline gets one at once, so that a fault in its ancestors costs only a moment. Later bases bound the time of a
 // restore, and let old objects be deleted.
 
-internal import ApusArchive
-
 struct BaseSchedule {
     private static let leastLogByteCount: Int64 = 64 << 20
     private static let longestMilliseconds: Int64 = 86_400_000

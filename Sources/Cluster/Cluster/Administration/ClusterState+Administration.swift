@@ -1,7 +1,5 @@
 // CLUSTER commands about nodes, epochs and roles. `ClusterState+SlotAdministration.swift` has the commands about slots.
 
-internal import ApusProtocol
-
 extension ClusterState {
     public enum EpochBump: Equatable, Sendable {
         case bumped(UInt64)

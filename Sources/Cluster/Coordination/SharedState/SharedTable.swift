@@ -2,7 +2,6 @@
 //
 // The file has the line "apus shared state 1", a list of entries (`SharedCoding`), and a CRC-64 of all that.
 
-internal import ApusCluster
 internal import ApusProtocol
 
 public struct SharedTable: Equatable, Sendable {

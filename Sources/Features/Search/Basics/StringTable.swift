@@ -1,6 +1,5 @@
 // Numbered strings in one block of memory, and a hash table that finds them.
 
-internal import ApusCluster
 internal import ApusKernels
 internal import ApusKeyspace
 internal import ApusProtocol

@@ -6,7 +6,6 @@ internal import ApusEngine
 internal import ApusPersistence
 internal import ApusProtocol
 internal import ApusScatterGather
-internal import ApusVectorSets
 internal import Synchronization
 
 typealias Definitions = [[UInt8]: Definition]

@@ -1,6 +1,5 @@
 // The feature of search, and the commands that read indexes.
 
-internal import ApusCluster
 public import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol

@@ -4,7 +4,6 @@
 // ones, and keep the number of segments logarithmic.
 
 internal import ApusCluster
-internal import ApusKeyspace
 internal import ApusProtocol
 
 /// Thread: the one that has locked the index.

@@ -1,6 +1,5 @@
 // Conditions for words that match more than their spelling: by their sound, or as a run of ideographs.
 
-internal import ApusProtocol
 internal import ApusScatterGather
 
 extension QueryParser {

@@ -4,7 +4,6 @@
 // lead even with the greatest scores of all later words. Source: MaxScore (Turtle, Flood 1995), with the bounds per block
 // of Ding and Suel (2011).
 
-internal import ApusProtocol
 internal import Glibc
 
 struct Ranker {

@@ -1,7 +1,6 @@
 // FT.INFO: the definition of an index, and its figures summed over all shards.
 
 internal import ApusCommands
-internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusScatterGather
 internal import ApusVectorSets

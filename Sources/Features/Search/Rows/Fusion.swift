@@ -1,6 +1,5 @@
 // Joins the best documents by text and by vector into one ranking, for FT.HYBRID.
 
-internal import ApusProtocol
 internal import ApusVectorSets
 
 struct Fusion {

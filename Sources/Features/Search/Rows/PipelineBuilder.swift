@@ -1,7 +1,6 @@
 // Reads the steps of FT.AGGREGATE and FT.HYBRID, and gives each name a column.
 
 internal import ApusCommands
-internal import ApusProtocol
 internal import ApusScatterGather
 
 struct PipelineBuilder {

@@ -3,8 +3,6 @@
 // Each shard runs the steps up to the first that needs all rows, and gives only what that step needs. The entry node
 // runs the rest. A node that has all documents takes both roles.
 
-internal import ApusProtocol
-
 struct QueryPlan {
     /// How the rows of all shards and subqueries become one list.
     enum Merge {

@@ -1,7 +1,5 @@
 // Where the values of the columns of a row come from.
 
-internal import ApusProtocol
-
 enum Source {
     case key
     case score

@@ -1,7 +1,6 @@
 // A command that reads an index. Each shard gives a `ShardResult`, and the entry node makes the reply of them.
 
 internal import ApusCommands
-internal import ApusEngine
 internal import ApusProtocol
 internal import ApusScatterGather
 

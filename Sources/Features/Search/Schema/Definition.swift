@@ -1,7 +1,6 @@
 // All that clients have said about an index: FT.CREATE, FT.ALTER, its aliases and its synonyms.
 
 internal import ApusCommands
-internal import ApusProtocol
 internal import ApusScatterGather
 
 struct Definition: Equatable {

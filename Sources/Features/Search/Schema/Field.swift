@@ -1,7 +1,6 @@
 // One field of an index, as FT.CREATE describes it.
 
 internal import ApusCommands
-internal import ApusProtocol
 internal import ApusScatterGather
 
 struct Field: Equatable {

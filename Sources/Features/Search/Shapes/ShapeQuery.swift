@@ -1,7 +1,6 @@
 // The condition `@field:[WITHIN $shape]` and its siblings. Boxes decide for most shapes, and GEOS for the rest.
 
 internal import ApusProtocol
-internal import ApusScatterGather
 
 /// Thread: one at a time.
 final class ShapeQuery {

@@ -7,7 +7,6 @@
 //
 //     an entry   for each index: its fingerprint, the number of the vote, and the digest or 0; each with 8 bytes
 
-internal import ApusCommands
 internal import ApusProtocol
 
 struct IdleVotes: Equatable {

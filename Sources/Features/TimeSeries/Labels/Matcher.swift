@@ -1,7 +1,6 @@
 // One condition on a label: `l=v`, `l=(v,w)`, `l=` for a missing label, and their opposites with `!=`.
 
 internal import ApusCommands
-internal import ApusProtocol
 
 struct Matcher {
     private let name: [UInt8]

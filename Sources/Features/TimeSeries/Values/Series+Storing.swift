@@ -8,7 +8,6 @@
 //
 // The upper half of the options, which Redis does not use, is the `family`.
 
-internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol
 

@@ -6,7 +6,6 @@
 
 internal import ApusCluster
 internal import ApusEngine
-internal import ApusProtocol
 internal import ApusTransactions
 
 /// Thread: the worker's.

@@ -13,7 +13,6 @@
 
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions

@@ -5,7 +5,6 @@
 
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 

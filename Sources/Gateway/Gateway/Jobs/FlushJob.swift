@@ -1,6 +1,5 @@
 // Empties database 0 on all shards, and then removes the definitions of all indexes, as one server does.
 
-internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
 internal import Synchronization

@@ -2,7 +2,6 @@
 
 package import ApusCluster
 internal import ApusEngine
-internal import ApusLink
 internal import ApusProtocol
 internal import ApusTransactions
 

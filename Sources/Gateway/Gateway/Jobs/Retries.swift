@@ -1,7 +1,6 @@
 // Decides where and when a request is tried again, and when its client has waited long enough.
 
 internal import ApusCluster
-internal import ApusEngine
 internal import ApusTransactions
 
 /// The attempts of one request that has not run, or that only reads.

@@ -2,7 +2,6 @@
 
 internal import ApusCluster
 internal import ApusEngine
-internal import ApusLink
 internal import ApusProtocol
 internal import ApusSystem
 

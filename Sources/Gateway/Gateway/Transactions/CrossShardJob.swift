@@ -2,9 +2,7 @@
 
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusTransactions
 internal import Synchronization

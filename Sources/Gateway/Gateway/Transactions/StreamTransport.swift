@@ -1,7 +1,6 @@
 // Carries the steps of a transaction across shards on the streams of a forwarder.
 
 internal import ApusCluster
-internal import ApusEngine
 internal import ApusProtocol
 internal import ApusTransactions
 

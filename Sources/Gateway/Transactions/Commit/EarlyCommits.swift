@@ -4,7 +4,6 @@
 // It never asks twice. After any failure, the home still has the decision, and its `Recovery` completes the transaction.
 
 internal import ApusCluster
-internal import ApusProtocol
 
 /// Has no I/O and no clock of its own. Thread: the worker's.
 package final class EarlyCommits {

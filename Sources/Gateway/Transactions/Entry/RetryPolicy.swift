@@ -1,7 +1,6 @@
 // Decides what follows a failed attempt, for every kind of transaction: a retry at once, a retry after a pause, or the end.
 
 internal import ApusCluster
-internal import ApusCommands
 internal import ApusEngine
 internal import ApusProtocol
 

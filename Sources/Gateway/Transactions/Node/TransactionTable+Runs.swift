@@ -1,7 +1,5 @@
 // The locks of runs of pipelines, which take the keys that are free, and never wait for others.
 
-internal import ApusEngine
-internal import ApusKeyspace
 internal import Synchronization
 
 extension TransactionTable {

@@ -1,7 +1,6 @@
 // The second phase: a participant runs or drops what it has prepared, and frees the keys.
 
 internal import ApusCluster
-internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol

@@ -2,7 +2,6 @@
 
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusKeyspace
 internal import ApusProtocol
 
 extension Admission {

@@ -5,7 +5,6 @@
 // The first rule that applies decides, in the order of Redis and Valkey. A command without any obstacle bit needs no
 // verdict, because no rule can apply to it.
 
-internal import ApusCluster
 internal import ApusCommands
 internal import ApusKeyspace
 internal import ApusProtocol

@@ -3,7 +3,6 @@
 // The answer may err in only one direction: work that might touch anything else follows the strict rules.
 
 public import ApusCommands
-internal import ApusKeyspace
 internal import ApusProtocol
 
 /// The kinds of databases whose keys a reply may show or confirm.

@@ -1,6 +1,5 @@
 // The facts that most code needs of an executor's parts, and the rules that have no state of their own.
 
-internal import ApusCluster
 public import ApusCommands
 internal import ApusKeyspace
 

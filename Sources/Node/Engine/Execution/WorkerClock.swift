@@ -1,8 +1,5 @@
 // The time of a worker's present turn. Commands use this copy, because reading the system's clocks is slow.
 
-internal import ApusCommands
-internal import ApusKeyspace
-
 /// Thread: the worker's.
 struct WorkerClock {
     /// The time for durations and deadlines, in steady milliseconds.

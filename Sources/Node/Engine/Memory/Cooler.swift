@@ -4,7 +4,6 @@
 // The `Evictor` acts only after it has nothing left to do.
 
 internal import ApusCommands
-internal import ApusConfiguration
 public import ApusKeyspace
 internal import ApusProtocol
 

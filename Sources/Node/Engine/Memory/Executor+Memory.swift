@@ -3,7 +3,6 @@
 internal import ApusCluster
 internal import ApusCommands
 public import ApusKeyspace
-internal import ApusProtocol
 
 extension Executor {
     /// Whether the keys of the locked partitions have grown beyond the allowance. False for the commands of a file or

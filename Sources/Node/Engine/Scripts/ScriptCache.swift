@@ -1,7 +1,5 @@
 // The scripts that EVALSHA can run.
 
-internal import ApusProtocol
-
 struct ScriptCache {
     enum Origin {
         case eval, load

@@ -1,6 +1,5 @@
 // Finds the keys that clients use most often, for HOTKEYS.
 
-internal import ApusCluster
 internal import ApusCommands
 public import ApusConfiguration
 internal import ApusProtocol

@@ -5,7 +5,6 @@
 
 internal import ApusCluster
 internal import ApusCommands
-internal import ApusKeyspace
 public import ApusProtocol
 
 /// Why a session waits.

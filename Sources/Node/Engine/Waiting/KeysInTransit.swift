@@ -1,8 +1,6 @@
 // Keys that commands must not touch for a while: MIGRATE is moving them to another server, a long command has borrowed
 // their values, or a paused transaction still needs them.
 
-internal import ApusKeyspace
-
 /// The keys of one partition that are in transit, by their hashes. If two keys share a hash, a command waits
 /// needlessly, but no key is forgotten. Guarded by the partition's lock.
 struct KeysInTransit {

@@ -4,7 +4,6 @@
 // The client's connection stores the names. The result is an ordinary hash, as HSET would create it.
 
 internal import ApusCommands
-internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusServer

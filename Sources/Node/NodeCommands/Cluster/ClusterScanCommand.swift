@@ -8,7 +8,6 @@ internal import ApusCommands
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol
-internal import ApusServer
 
 enum ClusterScanCommand {
     static let all = [clusterScan]

@@ -1,7 +1,6 @@
 // The subcommands of DEBUG that show how keys and values are stored.
 
 internal import ApusCommands
-internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusProtocol

@@ -1,6 +1,5 @@
 // Refuses the changes of users, functions and `standby-of` that a standby would confirm and not keep.
 
-internal import ApusCluster
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine

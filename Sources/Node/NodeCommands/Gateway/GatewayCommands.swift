@@ -8,7 +8,6 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusServer
-internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization
 

@@ -3,7 +3,6 @@
 internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusKeyspace
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusServer

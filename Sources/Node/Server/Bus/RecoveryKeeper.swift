@@ -6,7 +6,6 @@ internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
 internal import ApusKeyspace
-internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization

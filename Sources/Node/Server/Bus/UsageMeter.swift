@@ -2,13 +2,10 @@
 
 internal import ApusCluster
 internal import ApusColdValues
-internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
 internal import ApusKeyspace
-internal import ApusProtocol
 internal import ApusSystem
-internal import Synchronization
 
 /// Thread: the cluster's.
 struct UsageMeter {

@@ -1,6 +1,5 @@
 // Returns the threads, descriptors and memory of a node that has ended. The executable exits instead.
 
-internal import ApusCommands
 internal import ApusEngine
 internal import ApusStorage
 internal import ApusSystem

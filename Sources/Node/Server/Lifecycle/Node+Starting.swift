@@ -7,7 +7,6 @@ internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusEngine
 internal import ApusKeyspace
-internal import ApusProtocol
 internal import ApusStorage
 package import ApusSystem
 internal import Glibc

@@ -2,7 +2,6 @@
 // they would have on the port for clients.
 
 internal import ApusCluster
-internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
 internal import ApusStorage

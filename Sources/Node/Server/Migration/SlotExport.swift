@@ -5,7 +5,6 @@ internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusLink
 internal import ApusPersistence
-internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
 internal import Glibc

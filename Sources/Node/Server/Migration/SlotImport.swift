@@ -7,7 +7,6 @@ internal import ApusKeyspace
 internal import ApusPersistence
 internal import ApusStorage
 internal import ApusSystem
-internal import Synchronization
 
 /// The state of a connection that moves slots here. Thread: its worker's.
 package final class SlotImport {

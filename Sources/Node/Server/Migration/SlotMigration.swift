@@ -19,7 +19,6 @@
 // CLUSTER MIGRATION has the same steps, but its target opens the connection (`MigrationTask`).
 
 package import ApusCluster
-internal import ApusEngine
 package import ApusProtocol
 internal import ApusSystem
 internal import Synchronization

@@ -6,7 +6,6 @@ internal import ApusCommands
 internal import ApusConfiguration
 package import ApusEngine
 internal import ApusKeyspace
-internal import ApusProtocol
 internal import ApusStorage
 internal import Synchronization
 

@@ -2,7 +2,6 @@
 
 package import ApusCluster
 internal import ApusCommands
-internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
 internal import ApusProtocol

@@ -1,6 +1,5 @@
 // The keys that one MIGRATE sends to another server, and the result.
 
-internal import ApusProtocol
 package import ApusSystem
 
 /// The target and the credentials of a transfer. Transfers share a connection only if all of this is equal.

@@ -2,7 +2,6 @@
 
 package import ApusCommands
 internal import ApusEngine
-internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem
 

@@ -2,10 +2,8 @@
 
 package import ApusArchive
 internal import ApusArchiver
-internal import ApusCluster
 internal import ApusCoordination
 internal import ApusEngine
-internal import ApusProtocol
 internal import ApusStorage
 internal import Synchronization
 

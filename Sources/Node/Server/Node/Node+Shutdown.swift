@@ -7,8 +7,6 @@ internal import ApusColdValues
 internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
-internal import ApusKeyspace
-internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization

@@ -1,6 +1,5 @@
 // Loads and saves the users of the node, and applies changes of them to the clients.
 
-internal import ApusCluster
 package import ApusConfiguration
 internal import ApusCoordination
 package import ApusEngine

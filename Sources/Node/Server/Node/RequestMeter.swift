@@ -2,7 +2,6 @@
 
 internal import ApusConfiguration
 package import ApusEngine
-internal import ApusKeyspace
 internal import ApusProtocol
 
 /// Thread: the worker's.

@@ -6,7 +6,6 @@ internal import ApusConfiguration
 internal import ApusCoordination
 package import ApusEngine
 internal import ApusGateway
-internal import ApusStorage
 internal import ApusSystem
 internal import Synchronization
 

@@ -12,7 +12,6 @@ internal import ApusProtocol
 internal import ApusStorage
 internal import ApusSystem
 internal import Glibc
-internal import Synchronization
 
 extension Worker {
     /// Makes a client the source of a migration, after the cluster's thread has accepted it.

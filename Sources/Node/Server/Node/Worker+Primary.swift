@@ -2,7 +2,6 @@
 // replies.
 
 internal import ApusCluster
-internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace

@@ -6,7 +6,6 @@ package import ApusEngine
 package import ApusProtocol
 internal import ApusSystem
 internal import Glibc
-internal import Synchronization
 
 extension Worker {
     /// Sends the replies of a run. Bytes that the socket does not take are kept until it does.

@@ -5,7 +5,6 @@ internal import ApusConfiguration
 internal import ApusLink
 internal import ApusSystem
 internal import Glibc
-internal import Synchronization
 
 extension BlockingLink {
     /// How long the node may take to answer on the cluster bus.

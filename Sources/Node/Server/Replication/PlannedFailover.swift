@@ -1,11 +1,8 @@
 // A planned failover: this primary waits until a replica has all changes, and then exchanges the roles with it.
 
-internal import ApusCommands
 internal import ApusEngine
-internal import ApusProtocol
 internal import ApusStorage
 package import ApusSystem
-internal import Synchronization
 
 package struct PlannedFailover: Sendable {
     package enum Step: String, Sendable {

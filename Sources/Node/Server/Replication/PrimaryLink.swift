@@ -2,10 +2,8 @@
 // worker takes over the connection, and runs the primary's changes like the commands of a client.
 
 internal import ApusCluster
-internal import ApusCommands
 internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusKeyspace
 internal import ApusLink
 internal import ApusProtocol
 internal import ApusStorage

@@ -1,7 +1,6 @@
 // A replica of this node, as its connection shows it.
 
 package import ApusCluster
-internal import ApusProtocol
 package import ApusStorage
 package import ApusSystem
 

@@ -3,8 +3,6 @@
 // Only the chosen replicas get a change at once, and only if the primary asks them to confirm it. All other bytes travel
 // in batches. This concerns time alone: the confirmation of any replica that counts completes the quorum.
 
-internal import ApusProtocol
-
 /// Has no I/O and no clock of its own. All times are steady microseconds.
 struct ThriftyQuorum {
     /// A replica whose confirmations count.

@@ -3,8 +3,6 @@
 // Replies wait until then (`Worker+HeldReplies`), also those of reads, since a read may show a change that could still be
 // lost. `Eligibility` has the matching rules for failovers, and `ThriftyQuorum` chooses the replicas that are asked first.
 
-internal import ApusCommands
-internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusStorage
 internal import ApusSystem

@@ -1,10 +1,8 @@
 // The meaning of shared settings, users and roles. A starting node and a running one apply them by the same rules.
 
-internal import ApusCluster
 package import ApusConfiguration
 package import ApusCoordination
 package import ApusEngine
-internal import ApusProtocol
 
 extension SharedKey {
     package var text: String { String(decoding: name, as: UTF8.self) }

@@ -1,6 +1,5 @@
 // Passes the shared entries from the cluster's thread to the workers, which apply them.
 
-internal import ApusCluster
 package import ApusCoordination
 package import ApusEngine
 package import Synchronization

@@ -4,7 +4,6 @@
 // `appendfsync always`, a reply is sent only after all changes before it were synced (`Worker+HeldReplies`). Many
 // replies share one sync, and the workers serve other clients meanwhile.
 
-internal import ApusCommands
 package import ApusConfiguration
 package import ApusEngine
 internal import ApusKeyspace

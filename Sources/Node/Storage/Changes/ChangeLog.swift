@@ -7,7 +7,6 @@
 package import ApusCluster
 package import ApusCommands
 package import ApusEngine
-internal import ApusKeyspace
 internal import ApusLogFormat
 internal import ApusPersistence
 package import ApusProtocol

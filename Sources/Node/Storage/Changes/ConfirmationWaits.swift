@@ -2,7 +2,6 @@
 
 package import ApusCommands
 package import ApusEngine
-internal import ApusProtocol
 internal import Synchronization
 
 /// Thread: any. Its lock is taken before those of the change log, the append-only file and `Replication`.

@@ -2,7 +2,6 @@
 
 internal import ApusCommands
 package import ApusEngine
-internal import ApusPersistence
 package import ApusProtocol
 internal import Glibc
 

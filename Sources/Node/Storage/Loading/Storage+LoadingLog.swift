@@ -1,9 +1,7 @@
 // Loads the append-only file at the start or for DEBUG LOADAOF. Creates the file at the start if there is none.
 
-internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
-internal import ApusKeyspace
 internal import ApusLogFormat
 internal import ApusPersistence
 internal import ApusProtocol

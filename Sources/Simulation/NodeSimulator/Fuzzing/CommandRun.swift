@@ -7,7 +7,6 @@ internal import ApusCluster
 internal import ApusColdValues
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusKeyspace
 public import ApusProtocol
 
 /// One fuzzer run: a node and its clients, typically for tens of thousands of calls.

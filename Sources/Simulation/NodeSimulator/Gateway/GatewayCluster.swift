@@ -6,7 +6,6 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusProtocol
 internal import ApusSystem
 
 final class GatewayCluster: SimulatedNetwork {

@@ -4,7 +4,6 @@
 internal import ApusCluster
 internal import ApusCommands
 internal import ApusEngine
-internal import ApusKeyspace
 internal import ApusProtocol
 internal import ApusSystem
 internal import ApusTransactions

@@ -4,7 +4,6 @@
 
 internal import ApusCluster
 internal import ApusSimulator
-internal import ApusSystem
 internal import ApusTransactions
 
 struct SimulatedArchive {

@@ -1,7 +1,6 @@
 // Keeps a node in its cluster until the archive has the end of its log. No other node may have that part.
 
 internal import ApusCluster
-internal import ApusLink
 
 extension RemoteCluster {
     private static let uploadPatienceSeconds = 60

@@ -1,7 +1,6 @@
 // Verifies the folder of a backup without a cluster: its manifest, its checksums, and each value.
 
 internal import ApusFeatures
-internal import ApusPersistence
 
 package struct BackupCheck: Encodable {
     private struct Reader: SnapshotConsumer {

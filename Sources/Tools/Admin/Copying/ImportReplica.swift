@@ -1,6 +1,5 @@
 // The thread that acts as a replica of one server of an import's source.
 
-internal import ApusCluster
 internal import ApusProtocol
 internal import ApusSystem
 internal import Synchronization

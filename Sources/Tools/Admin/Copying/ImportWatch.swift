@@ -1,6 +1,5 @@
 // Watches a running import, verifies the copy when the source rests, and says when clients can switch.
 
-internal import ApusCluster
 internal import ApusLink
 internal import Glibc
 

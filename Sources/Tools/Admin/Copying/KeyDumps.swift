@@ -1,9 +1,6 @@
 // Reads single keys of a running source with DUMP, in place of a whole snapshot.
 
-internal import ApusCluster
-internal import ApusCoordination
 internal import ApusLink
-internal import ApusProtocol
 internal import ApusSystem
 
 struct KeyDumps: SnapshotSource {

@@ -3,7 +3,6 @@
 //
 // RESTORE with an expiry in the past checks the value and stores nothing.
 
-internal import ApusCluster
 internal import ApusLink
 internal import ApusProtocol
 

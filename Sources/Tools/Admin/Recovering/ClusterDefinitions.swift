@@ -1,6 +1,5 @@
 // The parts of a lost cluster that are in no snapshot. With them, the new nodes are the same cluster for its programs.
 
-internal import ApusCluster
 internal import ApusConfiguration
 package import ApusCoordination
 package import ApusProtocol

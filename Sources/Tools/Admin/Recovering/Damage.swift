@@ -1,7 +1,6 @@
 // Says what is left of each shard, and whether the cluster needs an operator. It looks only at one survey.
 
 internal import ApusCluster
-internal import ApusCoordination
 
 struct Damage {
     struct Shard {

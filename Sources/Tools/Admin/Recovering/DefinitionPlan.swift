@@ -1,11 +1,9 @@
 // Compares the definitions of a lost cluster with the files of its new nodes, and plans their change. It asks no node.
 
-internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusCoordination
 internal import ApusLink
 internal import ApusProtocol
-internal import ApusSystem
 
 struct DefinitionPlan: Sendable {
     /// The state of the new nodes.

@@ -2,7 +2,6 @@
 
 package import ApusCluster
 internal import ApusEngine
-internal import ApusProtocol
 package import ApusTransactions
 
 package struct LostTransactions: Sendable {

@@ -1,7 +1,6 @@
 // Chooses the roles with which a damaged cluster goes on. It asks no node, so the same survey gives the same plan.
 
 internal import ApusCluster
-internal import ApusCoordination
 
 struct RecoveryPlan {
     /// A shard of the recovered cluster.

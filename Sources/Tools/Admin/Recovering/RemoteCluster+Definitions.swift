@@ -1,10 +1,8 @@
 // Reads the definitions of new nodes, and gives them those of the cluster that they replace.
 
-internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusLink
 internal import ApusProtocol
-internal import ApusSystem
 
 extension RemoteCluster {
     func plan(for wanted: ClusterDefinitions, _ survey: Survey) throws -> DefinitionPlan {

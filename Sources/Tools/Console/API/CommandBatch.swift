@@ -3,7 +3,6 @@
 internal import ApusAdmin
 internal import ApusCluster
 internal import ApusLink
-internal import ApusProtocol
 internal import FoundationEssentials
 
 struct CommandBatch: Decodable {

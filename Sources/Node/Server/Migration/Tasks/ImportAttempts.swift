@@ -7,7 +7,6 @@ internal import ApusLink
 internal import ApusStorage
 internal import ApusSystem
 internal import Glibc
-internal import Synchronization
 
 /// Thread: `slot-import`.
 struct ImportAttempts {
