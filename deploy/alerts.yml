@@ -190,6 +190,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The shard of {{ $labels.instance }} has restarted without its data. Run apus cluster recover."
+      - alert: ApusLostWrites
+        expr: apus_finding{job="apus", kind="lost-writes"}
+        labels: {severity: warning}
+        annotations:
+          summary: "The shard of {{ $labels.instance }} may have lost acknowledged writes. Run apus cluster check."
       - alert: ApusQuorumLowered
         expr: apus_finding{job="apus", kind="lowered-quorum"}
         for: 10m

@@ -315,6 +315,16 @@ tests:
         eval_time: 1m
         exp_samples: [{labels: '{job="apus", instance="bad", kind="lost-data", severity="critical"}', value: 1}]
 
+  - name: ApusLostWrites
+    interval: 1m
+    input_series:
+      - {series: 'apus_finding{job="apus", instance="bad", kind="lost-writes", severity="warning"}', values: 1x1}
+      - {series: 'apus_finding{job="apus", instance="good", kind="paused", severity="error"}', values: 1x1}
+    promql_expr_test:
+      - expr: count without (alertname, alertstate) (ALERTS{alertname="ApusLostWrites", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{job="apus", instance="bad", kind="lost-writes", severity="warning"}', value: 1}]
+
   - name: ApusQuorumLowered
     interval: 1m
     input_series:

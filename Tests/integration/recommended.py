@@ -21,6 +21,15 @@ def kill(*nodes: Any) -> None:
         node.kill()
 
 
+def start_without_data(*nodes: Any) -> None:
+    """Starts nodes that have ended. They keep nodes.conf."""
+    for node in nodes:
+        shutil.rmtree(node.folder / "appendonlydir")
+        (node.folder / "dump.rdb").unlink(missing_ok=True)
+    for node in nodes:
+        node.start()
+
+
 class Recommended:
     def __init__(self, start: Callable[..., Any], folder: Path, replicas: int = 2, *options: object) -> None:
         self._start, self._options = start, options

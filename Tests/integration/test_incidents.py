@@ -3,16 +3,18 @@ remedy helps."""
 
 import contextlib
 import json
+import re
 import time
+from datetime import datetime
 
 import pytest
 
 from advice import Shop, covers, findings, paste
 from alerting import firing, scrape
-from gateways import Repeater, multi
-from recommended import kill
+from gateways import TAGS, Repeater, multi
+from recommended import kill, start_without_data
 from sickness import sick_disk, stalling, with_sick_disks
-from wire import Closed, command, wait_for
+from wire import Closed, command, wait_for, wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
 #: The machine of a test has these without any incident.
@@ -218,6 +220,52 @@ def test_a_lowered_quorum(start, tmp_path):
 
     finding(shop, "lowered-quorum")
     assert "ApusQuorumLowered" in alerts(shop, tmp_path)
+
+
+@covers("lost-writes")
+def test_an_election_beyond_the_write_quorum(start, tmp_path):
+    shop = Shop(start, tmp_path, 2)
+    shop.wait_for_roll()
+    shop.store("old")
+    (primary, replica, survivor), covered = shop.shard("{b}"), shop.shard("{c}")[0]
+    before = time.time()
+    kill(primary, replica, covered)
+    after = time.time()
+    for node in primary, replica, covered:
+        shop.add(node.port)
+
+    text = finding(shop, "lost-writes")["text"]
+    wait_for_value([b"old"] * 3, lambda: shop.gateway("MGET", *TAGS), 60)
+
+    assert [node for node in shop.living if "cluster_writes_lost_after" in shop.info(node)] == [survivor]
+    assert before - 12 < datetime.fromisoformat(re.findall(r"after about (\S+Z)", text)[0]).timestamp() < after
+    assert "may be lost" in survivor.log() and "ApusLostWrites" in alerts(shop, tmp_path, survivor)
+    wait_for(lambda: all(len(shop.shard(tag)) == 3 for tag in TAGS), 60)
+    wait_for(lambda: all(shop.info(node)["cluster_known_nodes"] == "9" for node in shop.living), 60)
+    assert text in shop.run("recover", "--yes").stdout
+    shop.mend("lost-writes")
+
+
+def test_the_lost_writes_begin_where_a_lagging_replica_ends(start, tmp_path):
+    shop = Shop(start, tmp_path, 2)
+    shop.wait_for_roll()
+    shop.store("old")
+    primary, replica, survivor = shop.shard("{b}")
+    time.sleep(2)  # The replica compares its offset at each heartbeat.
+    survivor.pause()
+    for _ in range(24):
+        assert shop.call(primary, "SET", "{b}large", "x" * 2**20) == "OK"
+    assert shop.call(primary, "SET", "{b}lost", 1) == "OK"
+    acknowledged = time.time()
+    time.sleep(2)
+    kill(primary, replica)
+    survivor.resume()
+    start_without_data(primary, replica)
+
+    reported = wait_for(lambda: shop.info(survivor).get("cluster_writes_lost_after"), 40, 0.2)
+
+    assert acknowledged - 60 < int(reported) / 1000 < acknowledged
+    wait_for_value(0, lambda: shop.call(survivor, "EXISTS", "{b}lost"), 30)
 
 
 def test_a_half_changed_secret(start, tmp_path):

@@ -69,6 +69,7 @@ extension NodeReading {
             (.unfinishedRecovery, takesWrites && !configuration.recovery.isEmpty),
             // A standby copies its source again, or reports why it cannot.
             (.lostData, !conditions.standby.isOn && hasLostData(conditions.slotMap)),
+            (.lostWrites, cluster?.startOfPossibleLoss != nil),
             (.dataSetAside, node.storage.foldersAside.withLock { !$0.isEmpty }),
             (.loweredQuorum, takesWrites && configuration.replicaWriteQuorum < configuration.configuredWriteQuorum),
             (.contendedKeys, core.isClusterEnabled && !core.transactions.contendedKeys(at: now).isEmpty),
@@ -87,10 +88,11 @@ extension NodeReading {
             ("cache", DatabaseRanges(core.conditions.current.caches)),
         ]
         let lines = databases.filter { !$0.1.isEmpty }.map { "cluster_\($0)_databases:\($1)\r\n" }
+        let loss = cluster?.startOfPossibleLoss.map { "cluster_writes_lost_after:\($0.milliseconds)\r\n" } ?? ""
         return "cluster_findings:\(kinds.isEmpty ? "none" : kinds.joined(separator: ","))\r\n"
             + (port == 0 ? "" : "cluster_console_port:\(port)\r\n") + lines.joined()
             + (node.hasSharedConfigurationFile ? "cluster_shared_config_file:1\r\n" : "")
-            + configuration.risks.map(\.infoLine).joined()
+            + loss + configuration.risks.map(\.infoLine).joined()
     }
 
     /// An idle connection with TLS takes so much memory that a leak can fill `maxmemory` before `maxclients`.

@@ -147,6 +147,7 @@ enum ConfigCommands {
         call.node.replication.resetStatistics()
         call.node.memberCounters.reset()
         call.node.archiver.resetStatistics()
+        call.node.cluster?.tell { $0.state.forgetPossibleLoss() }
         call.node.coldStorage.resetStatistics()
         call.askWorkers {
             $0.resetStatistics()

@@ -119,6 +119,7 @@ enum Successors {
         guard core.configuration.replicaWriteQuorum > 0, header.replicaOf == nil, !header.seesClusterFailing else {
             return
         }
+        core.replication.noteOffsetOfPrimary(header.replicationOffset, askedAt: pingSent)
         for index in core.shardMembers {
             guard case .asking(let time) = core.nodes[index].succession.coverage, pingSent > time else { continue }
             core.nodes[index].succession.coverage = .needs(offset: header.replicationOffset)

@@ -98,6 +98,12 @@ package struct ClusterCore: Sendable {
 
     package mutating func log(_ level: LogLevel, _ text: String) { outbox.append(.log(level, text)) }
 
+    /// Tells the operator in the log and in CLUSTER EVENTS.
+    package mutating func announce(_ text: String, about node: NodeIndex = .myself, as level: LogLevel = .warning) {
+        log(level, text)
+        add(.record(Incident(.note, node: nodes[node].id, text: text)))
+    }
+
     mutating func record(
         _ kind: Incident.Kind,
         _ node: NodeIndex,

@@ -32,14 +32,8 @@ struct Eligibility: Sendable {
         guard core.configuration.replicaWriteQuorum > 0 else {
             return !yields || hasBestCopy(replacing: primary, &core)
         }
-        let witnesses = core.shardMembers.filter { core.nodes[$0].succession.coverage != .complete }
-        if own.standing == .intact,
-            core.survey.doubts(among: witnesses.map { core.nodes[$0].id }, about: own).count
-                < core.configuration.replicaWriteQuorum
-        {
-            return true
-        }
-        let others = witnesses.filter { !core.nodes[$0].isReplaced } + (yields ? [primary] : [])
+        if hasProof(core) { return true }
+        let others = witnesses(core).filter { !core.nodes[$0].isReplaced } + (yields ? [primary] : [])
         core.ask(others)
         // More nodes have failed than the quorum allows. If all that exist have answered, no better copy can appear.
         guard yields || core.nodes[primary].isReplaced, own.hasData,
@@ -47,6 +41,23 @@ struct Eligibility: Sendable {
         else { return false }
         return own.standing == .intact
             || core.survey.position(of: core.nodes[primary].id).map(own.isAhead(of:)) ?? !yields
+    }
+
+    /// Whether this replica wins only as the best copy that is left, and the files of the primary are gone. With these
+    /// files, persistence decides what is lost, and a graceful restart loses nothing.
+    func exceedsQuorum(replacing primary: NodeIndex, _ core: ClusterCore) -> Bool {
+        core.configuration.replicaWriteQuorum > 0 && !hasProof(core)
+            && (core.nodes[primary].isReplaced || core.holdsKeys && core.nodes[primary].reported.holdsKeys == false)
+    }
+
+    /// Whether too few other nodes may be ahead of this replica to have acknowledged a write that it lacks.
+    private func hasProof(_ core: ClusterCore) -> Bool {
+        let doubts = core.survey.doubts(among: witnesses(core).map { core.nodes[$0].id }, about: core.position)
+        return core.position.standing == .intact && doubts.count < core.configuration.replicaWriteQuorum
+    }
+
+    private func witnesses(_ core: ClusterCore) -> [NodeIndex] {
+        core.shardMembers.filter { core.nodes[$0].succession.coverage != .complete }
     }
 
     /// Whether this replica should take the role that its primary offers after a restart.

@@ -11,6 +11,8 @@ struct Failover: Sendable {
     private(set) var manualFailover: ManualFailover?
     /// The last change of the configuration before which there was no write quorum.
     private var lackedQuorumAt: Instant?
+    /// Set by an election beyond the write quorum: the acknowledged writes after this time may be lost.
+    var possibleLoss: (after: Instant, noticedAt: Instant)?
 
     /// The epoch in which this replica has asked for votes.
     var electionEpoch: UInt64? { election.epoch }
@@ -44,7 +46,7 @@ struct Failover: Sendable {
         eligibility.remove(member)
     }
 
-    mutating func reset() { lackedQuorumAt = nil }
+    mutating func reset() { (lackedQuorumAt, possibleLoss) = (nil, nil) }
 
     /// Ends the manual failover and the election.
     mutating func cancel(_ core: inout ClusterCore) {
@@ -77,10 +79,23 @@ struct Failover: Sendable {
         case .win(let epoch):
             guard confirmVictory(over: primary, offers, &core) else { return }
             core.log(.notice, "This node has won the election and is a primary with epoch \(epoch)")
+            if election.hasMajority, eligibility.exceedsQuorum(replacing: primary, core) { notePossibleLoss(&core) }
             core.nodes[.myself].configEpoch = max(core.myself.configEpoch, epoch)
             if core.isVoter { core.epochs.lastVote = max(core.epochs.lastVote, epoch) }
             takeOver(from: primary, with: election.basis?.terms.transfers ?? [], &lease, &core)
         }
+    }
+
+    func startOfPossibleLoss(at now: Instant) -> Instant? {
+        possibleLoss.flatMap { now - $0.noticedAt < .seconds(86_400) ? $0.after : nil }
+    }
+
+    mutating func notePossibleLoss(_ core: inout ClusterCore) {
+        // A primary names the offset of its last tick, and a restarted replica knows only the time of its files.
+        let start = (core.replication.completeAt ?? core.replication.upToDateAt).map { $0 - .seconds(1) }
+        possibleLoss = (min(start ?? Instant(milliseconds: 0), startOfPossibleLoss(at: core.now) ?? core.now), core.now)
+        let writes = start.map { "Writes after the Unix time \($0.milliseconds / 1000)" } ?? "Writes of an unknown time"
+        core.announce("More nodes of this shard have failed than replica-write-quorum covers. \(writes) may be lost.")
     }
 
     private func votesNeededFromOthers(_ offers: Offers, _ core: ClusterCore) -> Int {

@@ -21,6 +21,10 @@ struct ReplicationState: Sendable {
     /// When the data here was last equal to that of the primary. Nil on a primary, and on a replica without the data of
     /// its shard.
     private(set) var upToDateAt: Instant?
+    /// This replica has all changes before this time. Unlike `upToDateAt`, it stays behind while the replica lags.
+    private(set) var completeAt: Instant?
+    /// The answer of the primary that this replica has to reach next.
+    private var goal: (offset: UInt64, askedAt: Instant)?
     /// Whether this replica has got another primary, and has not synchronized with it. Its offset may belong to another
     /// history.
     private(set) var hasForeignOffset = false
@@ -53,9 +57,12 @@ struct ReplicationState: Sendable {
         if !isSynchronized || last.history != history || last.offset != offset {
             last = CopyPosition(standing: .intact, history: history, epoch: primaryEpoch, offset: offset)
         }
-        (upToDateAt, hasForeignOffset) = (time, false)
+        (upToDateAt, hasForeignOffset, completeAt) = (time, false, completeAt ?? time)
+        if offset >= goal?.offset ?? .max { completeAt = goal.take()?.askedAt }
         if let end = lostSlots?.deletedBy, time > end { lostSlots = nil }
     }
+
+    mutating func noteOffsetOfPrimary(_ offset: UInt64, askedAt: Instant) { goal = goal ?? (offset, askedAt) }
 
     mutating func noteLoss(of slots: SlotSet) {
         var lost = lostSlots?.slots ?? SlotSet()
@@ -99,7 +106,7 @@ struct ReplicationState: Sendable {
     ///
     /// - Parameter position: its position in the data of that primary's shard.
     mutating func noteNewPrimary(at position: CopyPosition, upToDateAt time: Instant?) {
-        (last, upToDateAt, hasForeignOffset) = (position, time, true)
+        (last, upToDateAt, hasForeignOffset, goal) = (position, time, true, nil)
     }
 
     /// Changes the role.

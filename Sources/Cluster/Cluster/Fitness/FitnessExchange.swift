@@ -58,8 +58,7 @@ struct FitnessExchange: Sendable {
     private static func announceChange(of index: NodeIndex, to fitness: Fitness, _ core: inout ClusterCore) {
         let name = index == .myself ? "This node" : "Node \(core.address(of: index))"
         let text = fitness.isSick ? "\(name) is sick: \(fitness.symptom)." : "\(name) is fit again."
-        core.log(fitness.isSick ? .warning : .notice, text)
-        core.add(.record(Incident(.note, node: core.nodes[index].id, text: text)))
+        core.announce(text, about: index, as: fitness.isSick ? .warning : .notice)
     }
 }
 

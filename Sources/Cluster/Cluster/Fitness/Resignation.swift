@@ -40,7 +40,7 @@ struct Resignation: Sendable {
     /// A member has sent its last message before the silence.
     mutating func noteResignation(of member: NodeIndex, _ fitness: Fitness, _ core: inout ClusterCore) {
         if core.nodes[member].shard == core.myself.shard { last = (core.myself.shard, core.now) }
-        Self.note("Node \(core.address(of: member)) resigns, because \(fitness.symptom).", member, &core)
+        core.announce("Node \(core.address(of: member)) resigns, because \(fitness.symptom).", about: member)
     }
 
     /// Called at every tick.
@@ -70,7 +70,7 @@ struct Resignation: Sendable {
             fallSilent(&core)
         case .silent(let deadline):
             guard core.now >= deadline else { return }
-            Self.note("No replica has replaced this node, which goes on as the primary.", .myself, &core)
+            core.announce("No replica has replaced this node, which goes on as the primary.")
             end(&core)
         }
     }
@@ -87,7 +87,7 @@ struct Resignation: Sendable {
     private mutating func fallSilent(_ core: inout ClusterCore) {
         assert(core.configuration.hasLeases, "without a lease, a silent primary would go on serving")
         let fitness = core.standing.fitness
-        Self.note("This node resigns, because \(fitness.symptom). A replica will replace it.", .myself, &core)
+        core.announce("This node resigns, because \(fitness.symptom). A replica will replace it.")
         FitnessExchange.broadcast(fitness.union(.resigns), &core)
         let longestTimeout = max(core.nodeTimeout, core.timeoutRecord.longest ?? .zero)
         phase = .silent(until: core.now + longestTimeout + core.configuration.electionTimeout)
@@ -107,7 +107,7 @@ struct Resignation: Sendable {
     private mutating func hasNoObstacle(_ core: inout ClusterCore) -> Bool {
         guard let found = findObstacle(core) else { return true }
         if exchange(&obstacle, with: found) != found {
-            Self.note("This node stays the primary although it is sick, because \(found).", .myself, &core)
+            core.announce("This node stays the primary although it is sick, because \(found).")
         }
         return false
     }
@@ -154,10 +154,5 @@ struct Resignation: Sendable {
         }
         for replica in behind { core.ping(replica) }
         return behind.isEmpty
-    }
-
-    private static func note(_ text: String, _ node: NodeIndex, _ core: inout ClusterCore) {
-        core.log(.warning, text)
-        core.add(.record(Incident(.note, node: core.nodes[node].id, text: text)))
     }
 }

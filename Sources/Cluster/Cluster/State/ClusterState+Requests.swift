@@ -36,6 +36,11 @@ extension ClusterState {
     public var membersWithoutSecretCount: Int { secretChange.membersWithoutSecretCount(core) }
     package var membersWithOtherSecretCount: Int { secretChange.membersWithOtherSecretCount(core) }
 
+    /// For a day after an election beyond the write quorum, the time after which acknowledged writes may be lost.
+    package var startOfPossibleLoss: Instant? { failover.startOfPossibleLoss(at: core.now) }
+
+    package mutating func forgetPossibleLoss() { failover.possibleLoss = nil }
+
     public mutating func confirm(_ id: NodeID, host: String, port: Int, after time: Instant, at now: Instant) -> Bool {
         core.now = now
         return Addresses.confirm(id, host: host, port: port, after: time, &core)

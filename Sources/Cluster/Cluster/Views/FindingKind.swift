@@ -46,6 +46,7 @@ package enum FindingKind: String, Sendable, Encodable {
     case riskySetting = "risky-setting"
     case unfinishedRecovery = "unfinished-recovery"
     case lostData = "lost-data"
+    case lostWrites = "lost-writes"
     case dataSetAside = "data-set-aside"
     case loweredQuorum = "lowered-quorum"
     case misplacedKeys = "misplaced-keys"
@@ -75,12 +76,11 @@ package enum FindingKind: String, Sendable, Encodable {
             .uncoveredSlots, .openSlot, .strandedKeys, .disagreement, .unknownNode, .stuckTransaction, .misplacedKeys,
             .unfinishedRecovery, .superseded, .fullDatabase, .lostData, .differentSecret:
             .error
-        case .slowReplicas, .slowRequests, .slowReader, .largeKey, .manyClients: .warning
+        case .slowReplicas, .slowRequests, .slowReader, .largeKey, .manyClients, .lostWrites: .warning
         case .failedSave, .slowDisk, .unlinkedReplica, .noReplica, .noElectableReplica, .tooFewVoters, .oneZone,
             .oneHost, .differentSetting, .differentUser, .differentLibrary, .unchecked, .openBus, .failingArchive,
-            .riskySetting,
-            .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby, .sickDisk,
-            .stallingProcess, .nearlyFull, .nearlyFullDatabase, .loweredQuorum, .dataSetAside:
+            .riskySetting, .commentAsSecret, .archiveGap, .outdatedPlacement, .contendedKeys, .failingStandby,
+            .sickDisk, .stallingProcess, .nearlyFull, .nearlyFullDatabase, .loweredQuorum, .dataSetAside:
             .warning
         }
     }

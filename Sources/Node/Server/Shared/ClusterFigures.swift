@@ -26,6 +26,7 @@ package struct ClusterFigures: Sendable {
     package let outlook: ShardOutlook
     package let fitness: Fitness
     package let membersWithOtherSecretCount: Int
+    package let startOfPossibleLoss: Instant?
 
     init(_ state: ClusterState) {
         for index in state.nodes.indices {
@@ -42,6 +43,7 @@ package struct ClusterFigures: Sendable {
         outlook = ShardOutlook(state)
         fitness = state.fitness
         membersWithOtherSecretCount = state.membersWithOtherSecretCount
+        startOfPossibleLoss = state.startOfPossibleLoss
     }
 
     package var healthySlotCount: Int { known.slotCount - suspected.slotCount - failed.slotCount }

@@ -1,7 +1,7 @@
 // Finds the reasons for which one node refuses or delays commands.
 
+internal import ApusArchive
 internal import ApusCluster
-internal import ApusConfiguration
 internal import ApusLink
 internal import ApusProtocol
 
@@ -43,7 +43,12 @@ struct NodeCheck {
 
     private static let field = "cluster_findings"
 
+    private var endByReset: String {
+        "The finding ends after a day, or with \(toolCall("call", sending: ["CONFIG", "RESETSTAT"]))."
+    }
+
     private var linkedReplicaCount: Int { survey.replicas(of: node.id).count(where: \.isLinked) }
+    private var lostAfter: Int64 { Int64(node.clusterInfo.number("cluster_writes_lost_after")) }
 
     /// Nil if the node or the user cannot read it.
     private func setting(_ name: String) -> String? {
@@ -144,8 +149,13 @@ struct NodeCheck {
         case .archiveGap:
             (
                 "reports a gap in the archive: \(node.info["archive_last_gap"]).",
-                "With the `archive-url`, `apus archive list` shows the times that remain. The finding ends after a day, "
-                    + "or with \(toolCall("call", sending: ["CONFIG", "RESETSTAT"]))."
+                "With the `archive-url`, `apus archive list` shows the times that remain. \(endByReset)"
+            )
+        case .lostWrites:
+            (
+                "was elected after more failures than the write quorum covers. Writes "
+                    + "\(lostAfter > 0 ? "after about \(WallTime(lostAfter))" : "of an unknown time") may be lost.",
+                "Let the applications check their last writes of that time. \(endByReset)"
             )
         case .commentAsSecret:
             (

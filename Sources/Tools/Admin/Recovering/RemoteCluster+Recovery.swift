@@ -74,8 +74,13 @@ extension RemoteCluster {
             unarchivedNodes: unarchivedNodes
         )
         var change = Change(plan: run.steps, run.run)
-        change.remarks = run.remarks
+        change.remarks = run.remarks + lostWrites(in: survey)
         return change
+    }
+
+    /// What the elections have cost by which shards have healed themselves.
+    private func lostWrites(in survey: Survey) -> [String] {
+        survey.nodes.flatMap { NodeCheck($0, self, survey).findings }.filter { $0.kind == .lostWrites }.map(\.text)
     }
 
     /// - Parameter isNeeded: whether keys must come from the source. A later question then reports its failure.
@@ -129,6 +134,7 @@ extension RemoteCluster {
         } else if options.namesTime || options.namesSource {
             change.remarks = ["No slot is lost, so no keys are restored. `apus cluster restore` loads earlier ones."]
         }
+        change.remarks += lostWrites(in: damage.survey)
         return change
     }
 
