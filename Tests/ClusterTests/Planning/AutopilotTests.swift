@@ -28,6 +28,23 @@ import Testing
         }
     }
 
+    /// Gossip about a new member can make all regular PINGs to it unnecessary.
+    @Test func `asks for the PONG that the link of a handshake lacks`() throws {
+        var (subject, peer) = (Subject(), Peer("a"))
+        peer.header.handOver = .isCapable
+        _ = try subject.join(peer)
+        let index = try #require(subject.state.nodes.index(of: peer.id))
+        let link = try #require(subject.state.nodes[index].outbound)
+
+        let isSentAtOnce = subject.state.core.send(AutopilotMessage.farewell, to: index)
+        subject.settle()
+        #expect(!isSentAtOnce && subject.sent(.ping) == [link])
+
+        subject.answer(as: [peer])
+        let isSentLater = subject.state.core.send(AutopilotMessage.farewell, to: index)
+        #expect(isSentLater)
+    }
+
     @Test mutating func `spreads the primaries, beginning at the end of a chain`() {
         let fleet = Fleet(members([["a", "b"], ["a", "b"], ["b", "c"]]))
 

@@ -107,16 +107,13 @@ extension ClusterCore {
     }
 
     mutating func announce(_ step: String, because reason: String) {
-        log(.notice, "Autopilot: \(step) \(reason)")
-        add(.record(Incident(.note, node: myself.id, text: "Autopilot: \(step) \(reason)")))
+        announce("Autopilot: \(step) \(reason)", as: .notice)
     }
 
     /// Returns false if there is no link on which the member would accept the message.
     @discardableResult
     mutating func send(_ message: AutopilotMessage, to index: NodeIndex) -> Bool {
-        guard nodes[index].hasMajorityRules, let link = nodes[index].outbound, links[link].hasAnswered else {
-            return false
-        }
+        guard nodes[index].hasMajorityRules, let link = answeredLink(to: index) else { return false }
         send(message, on: link)
         return true
     }
