@@ -3,6 +3,7 @@
 import shutil
 import signal
 import subprocess
+import time
 
 import pytest
 
@@ -10,7 +11,7 @@ import tool
 from advice import Shop, covers
 from archives import moment
 from gateways import TAGS, is_error
-from recommended import Recommended, kill
+from recommended import Recommended, kill, start_without_data
 from test_archive_history import WrongClock
 from wire import Wire, wait_for, wait_for_value
 
@@ -23,11 +24,7 @@ def findings(cluster, node):
 
 def restart_empty(nodes):
     kill(*nodes)
-    for node in nodes:
-        shutil.rmtree(node.folder / "appendonlydir")
-        (node.folder / "dump.rdb").unlink(missing_ok=True)
-    for node in nodes:
-        node.start()
+    start_without_data(*nodes)
 
 
 def replace_all(cluster):
@@ -50,6 +47,47 @@ def test_a_loss_is_recorded_although_the_emptied_primary_hands_over_at_once(star
     cluster.call(replica, "CLUSTER", "FAILOVER")
 
     wait_for(lambda: "lost-data" in findings(cluster, replica) + findings(cluster, primary), 30)
+
+
+@pytest.mark.parametrize("restarts", [True, False])
+def test_a_late_appointment_by_a_shutdown_deposes_no_later_primary(start, tmp_path, restarts):
+    cluster = Recommended(start, tmp_path, 2, "--cluster-manual-failover-timeout", 300)
+    cluster.wait_for_roll()
+    cluster.store("old")
+    primary, *replicas = cluster.shard("{b}")
+    first = int(cluster.call(primary, "ROLE")[2][0][1])
+    appointed, elected = sorted(replicas, key=lambda node: node.port != first)
+    name = cluster.call(appointed, "CLUSTER", "MYID").decode()
+    with Wire(primary.address) as wire:
+        login = ("AUTH", "admin", cluster.password("admin"))
+        assert wire.pipeline([login, ("SET", "{b}", "old"), ("WAIT", 2, 0)])[2] == 2
+    appointed.pause()
+    primary.stop()
+    assert f"auto failover to replica {name}" in primary.log()
+    if restarts:
+        appointed.kill()
+    cluster.call(elected, "CLUSTER", "FAILOVER", "FORCE")
+    wait_for_value(b"master", lambda: cluster.call(elected, "ROLE")[0], 30)
+
+    (appointed.start if restarts else appointed.resume)()
+
+    wait_for_value("OK", lambda: cluster.call(elected, "SET", "{b}", "new"), 30)
+    time.sleep(1)
+    assert cluster.call(elected, "GET", "{b}") == b"new" and "won the election" not in appointed.log()
+
+
+def test_two_nodes_that_return_with_their_files_report_no_lost_writes(start, tmp_path):
+    cluster = Recommended(start, tmp_path, 2)
+    cluster.wait_for_roll()
+    cluster.store("old")
+    primary, replica, survivor = cluster.shard("{b}")
+    kill(primary, replica)
+
+    for node in primary, replica:
+        node.start()
+
+    wait_for_value("OK", lambda: cluster.call(survivor, "SET", "{b}", "new"), 30)
+    assert "may be lost" not in survivor.log()
 
 
 def test_an_emptied_shard_gets_its_keys_back_beside_the_new_ones(start, tmp_path):

@@ -126,9 +126,15 @@ enum ClusterAdministrationCommands {
         // A primary that shuts down names the replica that takes over.
         case 5
         where call.executor.isFollowing && call.arguments[2].isWord("FORCE") && call.arguments[3].isWord("REPLICAID"):
+            // The command stays in the backlog, and may arrive late. It must not depose a later primary.
             let id = call.node.core.conditions.current.slotMap?.ownID
-            guard id?.description == call.arguments[4].text else { return call.reply.ok() }
-            mode = .force
+            guard id?.description == call.arguments[4].text, let sender = call.node.replication.presentSender else {
+                return call.reply.ok()
+            }
+            return try call.administer { (context) throws(ClusterError) in
+                guard context.state.myself.replicaOf.map({ context.state.nodes[$0].id }) == sender else { return }
+                try context.state.failover(.force, at: context.now)
+            }
         default: return call.replySubcommandSyntax()
         }
         let chosen = mode

@@ -2,11 +2,9 @@
 
 package import ApusCluster
 internal import ApusColdValues
-internal import ApusCommands
 package import ApusConfiguration
 internal import ApusEngine
 internal import ApusKeyspace
-internal import ApusProtocol
 internal import ApusStorage
 package import ApusSystem
 internal import Glibc
@@ -381,6 +379,12 @@ package final class Replication: Sendable {
     /// The address of the primary; nil if this node is a primary itself.
     package var primary: SocketAddress? { state.withLock { $0.primary } }
     package var status: PrimaryLinkStatus { state.withLock { $0.status } }
+
+    /// The id of the primary whose new commands this replica runs; nil while it catches up on older ones.
+    package var presentSender: NodeID? {
+        let offset = storage.changeLog.endOffset
+        return state.withLock { offset >= $0.status.catchUpOffset ? $0.link?.nodeID : nil }
+    }
 
     func changeStatus(_ link: PrimaryLink, _ body: (inout PrimaryLinkStatus) -> Void) {
         state.withLock { if $0.link === link { body(&$0.status) } }
