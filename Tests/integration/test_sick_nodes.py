@@ -193,6 +193,25 @@ def test_the_metrics_name_the_files_that_hang(start, tmp_path):
     wait_for_value(0, lambda: seconds("append-only-file"))
 
 
+def test_no_read_waits_for_the_save_by_which_a_node_tries_its_hung_disk(start, tmp_path):
+    node = with_sick_disks(start, tmp_path)("apus", "--appendonly", "yes", "--cluster-node-timeout", 1000, cluster=True)
+    node.add_slots(0, 16383)
+    wait_for_cluster([node])
+
+    def read(wire):
+        # A read is nearly always waiting when the tick begins in which the node finds itself sick.
+        return Repeater(lambda _: replies.update(wire.pipeline([("CLUSTER", "MYID")] * 3000)))
+
+    replies = set()
+    with Wire(node.address, 30) as first, Wire(node.address, 30) as second, read(first), read(second):
+        with sick_disk(node, "hang"):
+            node.call("SET", "a", 1)
+            node.wait_for_log("This node is sick", 30)
+            assert node.call("CLUSTER", "SAVECONFIG").startswith("MISCONF")
+
+    assert replies == {node.id.encode()}
+
+
 def test_a_change_that_needs_a_full_disk_is_refused(start, tmp_path):
     node = with_sick_disks(start, tmp_path)("apus", cluster=True)
     node.add_slots(0, 100)

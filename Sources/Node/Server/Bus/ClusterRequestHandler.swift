@@ -1,7 +1,6 @@
 // Carries out the requests of workers on the cluster's thread, and decides when their replies may leave.
 
 internal import ApusCluster
-internal import ApusCoordination
 internal import ApusEngine
 internal import ApusProtocol
 internal import ApusSystem
@@ -51,7 +50,6 @@ final class ClusterRequestHandler {
             }
             thread.settle()
             if request.holdsWrites { node.core.conditions.change { $0.decisionCount -= 1 } }
-            // A refused request has changed nothing. The save then belongs to an earlier event.
             if request.ticket != nil, thread.nodesKeeper.isBehind, thread.nodesKeeper.saveCount > saveCount,
                 !reply.unsent.isError
             {

@@ -3,7 +3,6 @@
 // It serves no clients and reads no keys, so a slow command does not delay heartbeats. But heartbeats stop if a worker
 // is stuck for seconds (`Watchdog`).
 
-internal import ApusArchiveRules
 internal import ApusArchiver
 internal import ApusCluster
 internal import ApusConfiguration
@@ -189,6 +188,7 @@ final class ClusterThread: ClusterContext, @unchecked Sendable {
             let figures = ClusterFigures(state)
             port.figures.withLock { $0 = figures }
         }
+        settle()  // Otherwise the reply to the next request would wait for the saves of this tick.
     }
 
     private func tendFiles() {
