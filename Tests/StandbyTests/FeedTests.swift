@@ -2,6 +2,7 @@
 
 import ApusArchive
 import ApusCluster
+import ApusLogFormat
 import ApusProtocol
 import ApusTransactions
 import Testing
@@ -124,12 +125,81 @@ import Testing
         #expect(try source.read(resumes: false) == ["SET a 1"])
     }
 
+    @Test(arguments: [false, true])
+    func `waits for the lost note of a move only while the restarted source has other slots`(isDrained: Bool) throws {
+        (first.time, first.donors, first.claim.epoch) = (1050, [second.id], 3)
+        first.claim.owned.formUnion(isDrained ? second.claim.owned : slot)
+        first.write("SET a 1")
+        try first.upload(through: 1100)
+        #expect(try source.read(resumes: false) == [])
+
+        let next = second.successor(at: 1200)
+        (next.node, next.claim) = (second.id, Claim())
+        for log in [next, first] { try log.upload(through: 1300) }
+
+        guard isDrained else { return #expect(try source.read(resumes: false) == []) }
+        let end = #expect(throws: FeedBreak.self) { try source.read(resumes: false) }
+        #expect(end?.kind == .unloggedChange)
+    }
+
     @Test func `stops at a timeline that begins in the same step of the clock as the one before`() throws {
         let next = first.restarted()
         next.write("SET b 1")
         for log in [next, second] { try log.upload(through: 1100) }
 
         #expect(throws: FeedBreak.self) { try source.read(resumes: false) }
+    }
+
+    /// The upload ends after the transaction, before its EXEC, within that, and before its last change.
+    @Test(arguments: [false, true], [0, 14, 5, 41])
+    func `goes on within the last step of a shard that was passed`(resumes: Bool, keptCount: Int) throws {
+        first.write("SET b 1")
+        try first.uploadPart()
+        first.write("SET b 2")
+        first.write("SET b 3", "SET b 4")
+        try first.uploadPart(keeping: keptCount)
+        second.time = 1050
+        second.write("SET a 1")
+        try second.upload(through: 1100)
+        let applied = try source.promoteEachShard(through: 1100)
+
+        first.write("SET b 5")
+        try source.upload(through: 1200)
+
+        let (kept, lost) = keptCount == 0 ? (["SET b 3, SET b 4"], []) : ([], ["SET b 3, SET b 4"])
+        #expect(applied == ["SET b 1", "SET b 2"] + kept + ["SET a 1"])
+        #expect(try source.read(resumes: resumes) == lost + ["SET b 5"])
+    }
+
+    /// The offsets of the objects grow by a digit, so that later ones are listed first.
+    @Test func `finds the mark of a passed step among many objects`() throws {
+        for _ in 0..<5 {
+            first.write("SET b \(String(repeating: "x", count: 100))")
+            try first.uploadPart()
+        }
+        try second.upload(through: 1100)
+        #expect(try source.promoteEachShard(through: 1100).count == 5)
+
+        for _ in 0..<20 {
+            first.write("SET b \(String(repeating: "y", count: 100))")
+            try first.uploadPart()
+        }
+        try source.upload(through: 1200)
+
+        #expect(try source.read(resumes: false).map(\.last) == Array(repeating: "y", count: 20))
+    }
+
+    @Test func `knows the renamed commands of a passed step`() throws {
+        first.settings = ReplaySettings(renamings: [("set", "put")])
+        first.write("PUT b 1")
+        try first.uploadPart()
+        try second.upload(through: 1100)
+        #expect(try source.promoteEachShard(through: 1100) == ["set b 1"])
+
+        first.write("PUT b 2")
+        try source.upload(through: 1200)
+
+        #expect(try source.read(resumes: false) == ["set b 2"])
     }
 
     @Test(arguments: [false, true])

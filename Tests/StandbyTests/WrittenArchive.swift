@@ -1,6 +1,7 @@
 // An archive in memory, whose logs a test writes entry by entry.
 
 import ApusCluster
+import ApusLogFormat
 import ApusNodeCommands
 import ApusProtocol
 import ApusStorage
@@ -38,6 +39,7 @@ final class WrittenLog {
     var donors: [UInt64] = []
     /// Nil without a write quorum.
     var confirmedOffset: Int64?
+    var settings = ReplaySettings()
     private(set) var offset: Int64
     private let archive: Archive
     private var origin: TimelineOrigin
@@ -79,13 +81,19 @@ final class WrittenLog {
         time = end ?? time
         mark()
         time += 10
+        try uploadPart()
+    }
+
+    /// Uploads the log without its last bytes. Further changes of the present time may follow.
+    func uploadPart(keeping keptCount: Int = 0) throws {
         if !notes.isEmpty {
             let name = ObjectName(.notes(serial: serial), of: id, at: time)
             try archive.write(Blob(Note.encoded(exchange(&notes, with: []))), as: "\(name)")
         }
-        let range = offset - Int64(bytes.count)..<offset
+        let range = offset - Int64(bytes.count)..<offset - Int64(keptCount)
         let name = ObjectName(.log(range, serial: serial, wallTime: time), of: id, at: time)
-        try archive.write(Blob(exchange(&bytes, with: [])), as: "\(name)")
+        try archive.write(Blob(Array(bytes.prefix(range.count))), as: "\(name)")
+        bytes.removeFirst(range.count)
     }
 
     private func mark() {
@@ -100,6 +108,7 @@ final class WrittenLog {
         }
         (mark.serial, mark.wallTime) = (serial, time)
         append(mark.encoded + MarkContext(database: 0, confirmedOffset: confirmedOffset, placement: .initial).encoded)
+        if let record = settings.record { append(ChangeGroup.command([Array("PING".utf8), record])) }
     }
 
     private func append(_ more: [UInt8]) {
@@ -131,11 +140,14 @@ final class WrittenArchive {
 
     /// Returns the new entries as text.
     ///
-    /// - Parameter resumes: whether a new feed goes on from the cursor of each step.
-    func read(resumes: Bool) throws -> [String] {
+    /// - Parameters:
+    ///   - resumes: whether a new feed goes on from the cursor of each step.
+    ///   - limit: up to this time, the feed passes shards whose logs have ended.
+    func read(resumes: Bool, passingThrough limit: Int64? = nil) throws -> [String] {
         var (feed, entries, endCount) = (try Feed(archive, Catalog([]), at: cursor, options), [String](), 0)
         while endCount < 3 {
-            guard let step = try feed.next() else {
+            feed.passesSilentShards = limit != nil
+            guard let step = try feed.next(through: limit ?? .max) else {
                 endCount += feed.isAtEnd ? 1 : 0
                 try feed.fetch()
                 continue
@@ -148,6 +160,14 @@ final class WrittenArchive {
             if resumes { feed = try Feed(archive, Catalog([]), at: cursor, options) }
         }
         return entries
+    }
+
+    /// Returns the changes that a promotion with `--each-shard` applies, and lets `read` go on with the lost ones.
+    func promoteEachShard(through end: Int64) throws -> [String] {
+        let (common, commonTime) = (try read(resumes: false), cursor.time)
+        let later = try read(resumes: false, passingThrough: end)
+        cursor = cursor.listing(from: commonTime)
+        return common + later
     }
 }
 

@@ -59,6 +59,27 @@ extension Archive {
         return (nil, start + Int64(bytes.count))
     }
 
+    /// Looks for the last mark before a point, in the objects from a time on.
+    func lastMark(before point: LogPoint, since time: Int64) throws -> LogPoint? {
+        var (names, endTime) = ([ObjectName](), Int64.max)
+        // The names of one time are not listed in the order of their offsets.
+        try list("log", from: time) { name in
+            guard name.timeline == point.timeline, let range = name.range else { return name.time <= endTime }
+            names.append(name)
+            if range.upperBound >= point.offset { endTime = min(endTime, name.time) }
+            return name.time <= endTime
+        }
+        var (tail, start) = ([UInt8](), point.offset)
+        while let name = names.last(where: { $0.range?.contains(start - 1) == true }), let range = name.range {
+            // A mark may lie across two objects.
+            tail = Array(try read(name).array.prefix(Int(start - range.lowerBound)) + tail.prefix(1 << 20))
+            start = range.lowerBound
+            guard let mark = tail.withBytes({ Array(Mark.all(in: $0, at: start)).last }) else { continue }
+            return LogPoint(timeline: point.timeline, offset: mark.offset)
+        }
+        return nil
+    }
+
     /// Returns an offset from which the log has no change up to `point`. Only the last objects are searched, so the
     /// last change may end earlier.
     func endOfChanges(before point: LogPoint, on route: ReplayRoute, _ options: Feed.Options) throws -> Int64 {

@@ -52,6 +52,8 @@ package final class Feed {
     private var replacements: [(log: ShardLog, end: Ownership.Replacement)] = []
     /// The next slots that were assigned by hand, or recovered.
     private var reassignment: Ownership.Replacement?
+    /// For each position within a tick, the mark of that tick.
+    private var earlierMarks: [LogPoint: LogPoint] = [:]
     /// Where the search for the next object of a silent shard goes on.
     private var searchTime: Int64?
     /// Whether an error has left the logs in an unknown state.
@@ -279,6 +281,11 @@ package final class Feed {
                 cursor.positions[index].database = try archive.database(at: position.next, time: cursor.time, options)
             }
             return
+        } catch let missing as ShardLog.MissingMark {
+            guard earlierMarks[missing.start] == nil,
+                let mark = try archive.lastMark(before: missing.start, since: cursor.time + 1)
+            else { throw missing.damage }
+            return earlierMarks[missing.start] = mark
         }
         var horizon = Horizon(of: logs, ownership, after: cursor.time)
         if let newcomer { horizon.limit(to: newcomer.note.time, for: newcomer.note.claim.slots) }
@@ -324,7 +331,7 @@ package final class Feed {
                     )
                 )
             }
-            return ShardLog(at: position, time: cursor.time + 1, history, options)
+            return ShardLog(at: position, after: earlierMarks[position.next], time: cursor.time + 1, history, options)
         }
         surveyShards()
     }

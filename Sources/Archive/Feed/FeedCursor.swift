@@ -9,7 +9,7 @@ package import ApusProtocol
 package import ApusTransactions
 
 /// The timelines of one shard continue each other's offsets.
-struct LogPoint: Equatable, Sendable {
+struct LogPoint: Hashable, Sendable {
     var timeline: TimelineID
     var offset: Int64
 }
@@ -17,7 +17,7 @@ struct LogPoint: Equatable, Sendable {
 package struct FeedCursor: Equatable, Sendable, CustomStringConvertible {
     /// The place in the log of one shard.
     struct Position: Equatable, Sendable {
-        /// The next bytes there are a mark.
+        /// The next bytes there are a mark, unless the shard was passed while a tick was only partly uploaded.
         var next: LogPoint
         /// The end of the last change that the reader has got. The part of a transaction can lie beyond `next`.
         var reach: LogPoint

@@ -23,8 +23,8 @@ struct FeedOutput {
 
     private var printer: FeedPrinter
     private let cursorFile: String?
-    /// The last step since the last flush, and whether its cursor was printed.
-    private var last: (step: FeedStep, isPrinted: Bool)?
+    /// The last step since the last flush, and whether its cursor is still to be printed.
+    private var last: (step: FeedStep, needsCursor: Bool)?
     private var savedCursor: FeedCursor?
 
     init(_ printer: FeedPrinter, cursorFile: String?) { (self.printer, self.cursorFile) = (printer, cursorFile) }
@@ -62,16 +62,17 @@ struct FeedOutput {
         return feed
     }
 
-    mutating func add(_ step: FeedStep) throws {
+    /// - Parameter withCursor: false if a silent shard may still upload changes that lie before the step's cursor.
+    mutating func add(_ step: FeedStep, withCursor: Bool = true) throws {
         let hasLines = try printer.add(step)
-        if hasLines { printer.add(step.cursor, at: step.wallTime) }
-        last = (step, hasLines)
+        if hasLines, withCursor { printer.add(step.cursor, at: step.wallTime) }
+        last = (step, needsCursor: withCursor && !hasLines)
         if printer.byteCount > 1 << 20 { try flush() }
     }
 
     mutating func flush() throws {
-        guard let (step, isPrinted) = last.take() else { return }
-        if !isPrinted { printer.add(step.cursor, at: step.wallTime) }
+        guard let (step, needsCursor) = last.take() else { return }
+        if needsCursor { printer.add(step.cursor, at: step.wallTime) }
         try Self.write(printer.takeOutput())
         try save(step.cursor)
     }

@@ -58,8 +58,8 @@ struct Follow: ArchiveCommand {
 
     func run(_ terminal: Terminal) throws {
         let end = try to.map { try read(time: $0, terminal) }
-        guard !eachShard || to?.lowercased() == "latest" else {
-            throw ValidationError("--each-shard needs --to latest.")
+        guard !eachShard || (to?.lowercased() == "latest" && cursorFile == nil) else {
+            throw ValidationError("--each-shard needs --to latest. It excludes --cursor-file, as it cannot be resumed.")
         }
         var output = FeedOutput(FeedPrinter(format, matching: match.map { Array($0.utf8) }), cursorFile: cursorFile)
         let (feed, reader) = try open(until: end, &output, terminal)
@@ -84,7 +84,7 @@ struct Follow: ArchiveCommand {
                         if step.entries.isEmpty { try output.add(step) }
                         return _ = try output.endPostponement(isFinal: true)
                     }
-                    try output.add(step)
+                    try output.add(step, withCursor: feed.silentShards.isEmpty)
                     (advancedAt, remark) = (Clock.steadyMilliseconds(), "")
                 }
             } catch {

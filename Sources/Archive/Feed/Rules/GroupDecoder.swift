@@ -66,10 +66,12 @@ final class GroupDecoder {
 
     func decode(_ piece: Bytes, _ visit: (Item) throws -> Void) throws {
         log.append(piece)
-        while let unit = try nextUnit() {
+        while case let wasInMulti = log.isInMulti, let unit = try nextUnit() {
             switch unit {
             case .change(let change): try add(change)
             case .record(let record, _): try take(record, visit)
+            // The piece begins after the changes of this group, and the reader must learn that it has missed them.
+            case .control(.exec, _) where !wasInMulti: try visit(.group(LogGroup(end: point, serial: group.serial)))
             case .control: break
             }
             guard !log.isInMulti, !group.isEmpty else { continue }

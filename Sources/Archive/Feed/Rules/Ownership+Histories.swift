@@ -70,19 +70,37 @@ extension Ownership {
         let cause: Break.Cause
     }
 
-    /// Returns the first claim to slots of a shard by a primary that has neither its log nor got them by a move.
+    /// Returns the first claim to slots of a shard by a primary that has neither its log nor got them by a logged move.
     func replacement(of history: ShardHistory) -> Replacement? {
         guard let last = history.lastClaim, let root = history.timelines.first else { return nil }
         // The timelines of a recovered cluster begin before its adoption, and count from their takeovers on.
         let start = history.timelines.compactMap(takeovers.start).reduce(last.origin.time, max)
         let adoption = takeovers.lastAdoption.map(\.time).flatMap { $0 > start ? $0 : nil }
         let own = breaks.filter { $0.former == root && $0.slots.overlaps(last.claim.owned) }
-        guard adoption != nil || !own.isEmpty else { return nil }
+        guard adoption != nil || !own.isEmpty else { return unloggedDrain(of: history) }
         return laterClaims(than: history).compactMap { note, timeline -> Replacement? in
             let known = own.last { $0.note.time <= note.time && family(of: $0.timeline) == family(of: timeline) }
             let cause = note.time >= adoption ?? .max ? .began(.adopted) : known?.cause
             return cause.map { Replacement(time: max(note.time, known?.time ?? 0), slots: last.claim.owned, cause: $0) }
         }.min { $0.time < $1.time }
+    }
+
+    /// Finds the end of a shard that has given all its slots away, and has crashed before its spool had the last move.
+    ///
+    /// A node uploads in order. So the note of a later timeline shows that the former one is complete.
+    private func unloggedDrain(of history: ShardHistory) -> Replacement? {
+        guard let last = history.entries.last, case let claim = last.note.claim,
+            case let slots = claim.slots.subtracting(claim.offered).subtracting(claim.importing), !slots.isEmpty,
+            let next = notes.values.compactMap(\.first?.origin).first(where: { $0.predecessor == last.timeline })
+        else { return nil }
+        let later = notes.filter { !history.family.contains($0.key) }.values.joined()
+            .filter { $0.time >= last.note.time && $0.claim.epoch > claim.epoch }
+        let end = DataPosition(shard: last.note.shard, timeline: last.timeline, offset: next.predecessorEnd)
+        var rest = slots
+        return later.sorted { $0.time < $1.time }.first { note in
+            rest.subtract(note.provenance?.slots { $0.source != nil } ?? SlotSet())
+            return rest.isEmpty
+        }.map { Replacement(time: $0.time, slots: slots, cause: .began(.changedOutsideLog(after: end))) }
     }
 
     /// Returns the first time after `start` at which slots were assigned or recovered. Their former owner may live on.

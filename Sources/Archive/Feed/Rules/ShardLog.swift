@@ -19,6 +19,13 @@ final class ShardLog {
         var groups: [LogGroup] = []
     }
 
+    /// The log begins with the rest of a tick, so it must be read from an earlier mark.
+    struct MissingMark: Error {
+        let start: LogPoint
+        /// The error if there is no such mark.
+        let damage: ArchiveError
+    }
+
     var position: FeedCursor.Position
     var history: ShardHistory { didSet { lastClaim = nil } }
     private(set) var ticks: ArraySlice<Tick> = []
@@ -45,11 +52,19 @@ final class ShardLog {
     private var overflowIntents: Set<TransactionID> = []
     private var lastClaim: (timeline: TimelineID, serial: Int64, claim: Claim, slots: SlotSet)?
 
-    /// - Parameter time: the log before the position has all earlier changes.
-    init(at position: FeedCursor.Position, time: Int64, _ history: ShardHistory, _ options: Feed.Options) {
+    /// - Parameters:
+    ///   - mark: the last mark before the position, if that lies within a tick.
+    ///   - time: the log before the position has all earlier changes.
+    init(
+        at position: FeedCursor.Position,
+        after mark: LogPoint? = nil,
+        time: Int64,
+        _ history: ShardHistory,
+        _ options: Feed.Options
+    ) {
         (self.position, self.history, byteLimit) = (position, history, options.bufferByteLimit)
         decoder = GroupDecoder(
-            at: position.next,
+            at: mark ?? position.next,
             database: position.database,
             options.table,
             assuming: options.assumedSettings
@@ -114,9 +129,13 @@ final class ShardLog {
         )
         var notes: [Note] = []
         if start < end, let content {
-            try decoder.decode(content[Int(start - range.lowerBound)..<Int(end - range.lowerBound)]) { item in
-                if case .mark(let mark) = item, let note = mark.note { notes.append(note) }
-                try take(item)
+            do {
+                try decoder.decode(content[Int(start - range.lowerBound)..<Int(end - range.lowerBound)]) { item in
+                    if case .mark(let mark) = item, let note = mark.note { notes.append(note) }
+                    try take(item)
+                }
+            } catch let damage as ArchiveError where lastMark == nil {
+                throw MissingMark(start: position.next, damage: damage)
             }
         }
         lastSkew = wallTime - name.time
@@ -136,7 +155,7 @@ final class ShardLog {
         switch item {
         case .mark(let mark):
             let tick = Tick(
-                start: LogPoint(timeline: timeline, offset: mark.offset),
+                start: LogPoint(timeline: timeline, offset: max(mark.offset, position.next.offset)),
                 time: mark.time,
                 wallTime: mark.wallTime,
                 database: decoder.database
@@ -154,6 +173,7 @@ final class ShardLog {
         case .forget(let id): if forgetTimes[id] != nil { forgetTimes[id] = lastMark?.time }
         case .unloggedChange: hasUnloggedChange = true
         case .group(let group):
+            guard group.end.offset > position.next.offset else { return }
             if let id = group.release { unreleased.remove(id) }
             if let id = group.intent { unreleased.insert(id) }
             if let id = group.release, overflowIntents.remove(id) == nil, group.hasEffect, group.decision == nil {
@@ -207,6 +227,7 @@ final class ShardLog {
         // A slice keeps the earlier elements of its array in memory.
         if ticks.startIndex > ticks.count { ticks = Array(ticks)[...] }
         for tick in taken { for group in tick.groups { if let id = group.decision { forgetTimes[id] = nil } } }
+        guard decoder.point.offset >= position.next.offset else { return taken }
         (position.next, position.database) =
             (ticks.first ?? overflow).map { ($0.start, $0.database) } ?? (decoder.point, decoder.database)
         return taken
