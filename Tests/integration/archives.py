@@ -81,6 +81,8 @@ class Store(http.server.ThreadingHTTPServer):
         self.faults: Iterator[str] = iter(())
         self.outage = ""
         self.paths: list[str] = []
+        #: The requests for the objects in `base` wait while a test holds it.
+        self.bases = threading.Lock()
 
 
 class Relay(http.server.BaseHTTPRequestHandler):
@@ -92,6 +94,8 @@ class Relay(http.server.BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         fault = next(self.server.faults, self.server.outage)
         self.server.paths.append(self.path)
+        with self.server.bases if "/base/" in self.path else contextlib.nullcontext():
+            pass
         time.sleep(0.3 * (fault == "slow"))
         self.close_connection = fault in ("hang up", "half")
         if fault == "hang up":

@@ -3,10 +3,12 @@
 import itertools
 import os
 import subprocess
+import time
 
 import pytest
 
 from archives import KEYS, Archive, moment, running_store, status
+from standbys import form, state, wait_until
 from wire import wait_for
 
 pytestmark = pytest.mark.apus_only
@@ -45,6 +47,58 @@ def test_the_log_waits_during_an_outage_and_a_restart(start, store, archive):
     archive.catch_up()
 
     assert archive.restore(start("apus"), during).call("GET", "large") == value and len(archive.windows()) == 1
+
+
+def standby_with_replica(start, archive):
+    options = ["--standby-of", archive.url, *archive.access, "--repl-diskless-sync-delay", 0]
+    primary, replica = form(start, 1, *options, spares=1)
+    assert replica.call("CLUSTER", "REPLICATE", primary.id) == "OK"
+    return primary, replica
+
+
+def fail_over_in_copy(store, former, successor):
+    wait_for(lambda: any("/base/" in path for path in store.paths), 30)
+    wait_for(lambda: successor.call("ROLE")[3] == b"connected")
+    assert successor.call("CLUSTER", "FAILOVER") == "OK"
+    wait_for(lambda: former.call("ROLE")[0] == b"slave")
+
+
+def test_a_replaced_applier_leaves_the_copy_to_its_successor(start, store, archive):
+    source = start("apus", *archive.options)
+    source.call("SET", "precious", 1)
+    archive.catch_up()
+    source.stop()
+    store.paths.clear()
+    with store.bases:
+        former, successor = standby_with_replica(start, archive)
+        fail_over_in_copy(store, former, successor)
+
+    wait_until(successor, lambda seen: seen["role"] == "following")
+    time.sleep(0.5)
+    assert "copies all data" not in former.log()
+    assert state(successor)["copies"] == "1" and successor.call("GET", "precious") == b"1"
+
+
+def test_the_failure_of_a_replaced_applier_does_not_disturb_its_successor(start, store, archive):
+    source = start("apus", *archive.options)
+    for batch in range(20):
+        source.call("MSET", *(word for number in range(5000) for word in (f"{batch}:{number}", 1)))
+    archive.catch_up()
+    source.stop()
+    store.paths.clear()
+    store.outage = "error"
+    with store.bases:
+        former, successor = standby_with_replica(start, archive)
+        wait_until(former, lambda seen: seen.get("status") == "err")
+        store.outage = ""
+        fail_over_in_copy(store, former, successor)
+        former.pause()
+    successor.wait_for_log("copies all data", 60)
+    former.resume()
+
+    wait_until(successor, lambda seen: seen["role"] == "following")
+    time.sleep(1)
+    assert state(successor)["copies"] == "1" and "does not serve slot 0" not in former.log()
 
 
 def test_wrong_keys_are_named_and_read_again(start, archive):

@@ -128,7 +128,9 @@ def test_a_standby_copies_again_when_a_shard_gets_slots_without_keys(start, tmp_
     assert catch_up(west.node)["status"] == "ok" and contents([west.node]) == contents([east.node])
 
 
-def test_a_standby_that_restarts_empty_reports_no_loss(start, tmp_path):
+@pytest.mark.parametrize("interval", ["200ms", "3s"])
+def test_a_standby_that_restarts_empty_reports_no_loss(start, tmp_path, interval):
+    """With slow uploads, the standby's own archive still ends before the loss when the switch begins."""
     east, west = pair(start, tmp_path, (0, 2), *DURABLE)
     east.node.call("MSET", "{a}", 1, "{b}", 1)
     catch_up(west.node)
@@ -136,6 +138,7 @@ def test_a_standby_that_restarts_empty_reports_no_loss(start, tmp_path):
     shutil.rmtree(west.nodes[1].folder / "appendonlydir")
     (west.nodes[1].folder / "dump.rdb").unlink(missing_ok=True)
     east.node.call("DEL", "{a}")
+    assert west.nodes[0].call("CONFIG", "SET", "archive-interval", interval) == "OK"
 
     catch_up(west.nodes[1].start())
 
@@ -230,6 +233,36 @@ def test_a_promotion_names_a_shard_that_has_died_first(start, tmp_path, flag):
         node.start()
     east.archive.catch_up()
     assert "{a}late" in lost_writes(printed) and ("INCR" in lost_writes(is_superseded(east.node))) != is_kept
+
+
+def test_no_cursor_of_the_feed_skips_the_late_changes_of_a_silent_shard(start, tmp_path):
+    options = (*DURABLE, "--appendfsync", "always", "--cluster-require-full-coverage", "no")
+    east = Side(start, tmp_path / "east", 2, *options)
+
+    def follow(origin, *flags):
+        printed = east.archive.run("follow", "--from", origin, "--to", "latest", *flags).stdout
+        return printed, re.findall(r'"cursor":"(\w+)"', printed)
+
+    east.node.call("SET", "{b}early", 1)
+    east.archive.catch_up()
+    east.nodes[1].call("CONFIG", "SET", "archive-interval", 60)
+    time.sleep(0.5)
+    east.nodes[1].call("SET", "{a}late", 1)
+    east.nodes[1].kill()
+    time.sleep(1)
+    east.node.call("INCR", "{b}")
+    wait_for(lambda: "INCR" in follow("earliest", "--each-shard")[0], 30, 0.2)
+
+    first, cursors = follow("earliest", "--each-shard")
+    east.nodes[1].start()
+    east.archive.catch_up()
+    rest, _ = follow(cursors[-1])
+
+    assert "{b}early" in first and "{a}late" not in first
+    assert "{b}early" not in rest and rest.index("{a}late") < rest.index("INCR")
+    flags = ("--from", "earliest", "--to", "latest", "--each-shard", "--cursor-file", tmp_path / "cursor")
+    assert "excludes --cursor-file" in east.archive.run("follow", *flags, code=None).stderr
+    assert not (tmp_path / "cursor").exists()
 
 
 def test_a_switch_gives_a_server_without_persistence_no_file(start, tmp_path):

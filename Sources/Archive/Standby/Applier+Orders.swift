@@ -28,7 +28,9 @@ extension Applier {
         case .hurry where !refusesWrites:
             // Reading all records would make the clients wait.
             return ["role": "\(node.core.standbyRecord.role)", "log-time": "\(node.storage.logicalClock.time())"]
-        case .hurry: hurry()
+        case .hurry:
+            hurry()
+            fields["has-archived-copy"] = "\(try follower.hasArchivedCopy())"
         case .hold:
             try data.runChores()
             // The reading of the records waits until the last batch has ended on all shards.

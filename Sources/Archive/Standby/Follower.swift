@@ -2,6 +2,7 @@
 
 internal import ApusAdmin
 internal import ApusArchive
+internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
 internal import ApusExtraction
@@ -46,6 +47,8 @@ final class Follower {
     private var openIntents: Set<TransactionID>?
     /// Set while this standby waits for a copy that the source is making itself.
     private var sourceCopy: SourceCopy?
+    /// The own archive can restore this logical time.
+    private var archivedTime: Int64 = 0
 
     init(_ data: LocalData) { self.data = data }
 
@@ -63,6 +66,16 @@ final class Follower {
         let folder = configuration.cold.tierFolder
         reader.space.folder = folder.hasPrefix("/") ? folder : "\(configuration.directory)/\(folder)"
         return reader
+    }
+
+    /// Whether the own archive ends after the beginning of the last copy. A former source follows it from its end, and
+    /// would stop at the loss that has caused the copy. The yield reports an archive that cannot be read.
+    func hasArchivedCopy() throws -> Bool {
+        guard case let start = try data.state().progress.leadTime, archivedTime <= start else { return true }
+        let (settings, reporter) = (data.node.currentConfiguration.archive, LogReporter(log: data.node.log))
+        let end = try? ArchiveReader(settings, listsAll: false, attemptCount: 1, reporter).logicalTime(of: .latest)
+        archivedTime = end ?? archivedTime
+        return end ?? .max > start
     }
 
     /// The directive counts if it names the same archive, because that may have moved.
@@ -147,6 +160,10 @@ final class Follower {
     }
 
     private func empty(for url: String, at time: Int64, _ note: Term?) throws {
+        // Rebuilding the first shard takes long, and a successor that has begun meanwhile makes the copy, too.
+        guard data.node.core.conditions.current.slotMap.map({ $0.isPrimary && $0.isMine(0) }) != false else {
+            throw ArchiveError("This node does not serve slot 0.")
+        }
         data.node.log.notice("The standby copies all data of \(url)")
         var batch = StandbyBatch(after: try data.state(), data.target(forSourceCluster: true))
         try batch.add(["FLUSHALL"], in: 0)

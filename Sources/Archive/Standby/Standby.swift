@@ -5,7 +5,6 @@ internal import ApusArchiver
 internal import ApusCluster
 internal import ApusConfiguration
 internal import ApusEngine
-internal import ApusProtocol
 package import ApusServer
 internal import ApusStorage
 internal import ApusSystem
@@ -203,6 +202,8 @@ package final class Standby: StandbyService {
                 failureCount = 0
                 report(nil)
             } catch {
+                // A replaced applier must not commit its failure, which would fail the next batch of its successor.
+                guard case let now = node.core.conditions.current, now.isLoadedPrimary, mustApply(now) else { continue }
                 // A failover or a move in the standby fails one attempt.
                 failureCount += 1
                 if failureCount > 1 { report("\(error)") }

@@ -28,7 +28,7 @@ extension Region {
             if !hasBegun {
                 try standby.wait(reporter) { _ in
                     let (now, state) = (try order("HURRY").number("log-time"), try standby.order("HURRY"))
-                    return state["role"] == "following"
+                    return state["role"] == "following" && state["has-archived-copy"] != "false"
                         && now - state.number("cursor-time") < 1500 + 2 * state.number("interval")
                 }
                 try order("YIELD", other["archive-url"], other["archive-id"], other["identity"])
