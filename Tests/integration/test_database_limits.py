@@ -70,6 +70,16 @@ def test_the_memory_of_each_database_follows_its_keys(wire):
     assert f'apus_db_memory_used_bytes{{db="db3"}} {used(wire, 3)}\n' in wire.call("METRICS").decode()
 
 
+def test_a_stored_result_is_charged_to_its_own_database(wire):
+    """SORT looks up its target while it fills the result. The last lookup of that name was in another database."""
+    wire.pipeline([("SELECT", 1), ("RPUSH", "list", VALUE, "out"), ("SELECT", 0), ("SET", "out", 1), ("SELECT", 1)])
+    before = used(wire, 0)
+
+    assert wire.call("SORT", "list", "BY", "nosort", "GET", "#", "GET", "*", "STORE", "out") == 4
+
+    assert used(wire, 0) == before and used(wire, 1) > 2 * len(VALUE)
+
+
 def test_a_full_database_refuses_writes_and_the_others_notice_nothing(wire):
     assert set(write(wire, 8, 200)) == {FULL}
 
@@ -140,6 +150,19 @@ def test_a_database_that_fits_when_it_is_compressed_keeps_its_keys_in_a_load(sta
         wait_for(lambda: max(used(wire, 1), used(wire, 8)) < 4 * LIMIT, 30)
         assert [wire.pipeline([("SELECT", database), ("DBSIZE",)])[1] for database in (1, 8)] == [2000, 2000]
         assert write(wire, 8, 10, "new") == []
+
+
+def test_a_load_compresses_a_database_again_that_was_still_too_large(start, workers):
+    options = ["--value-compression", "yes", "--maxmemory-policy", "allkeys-lru", "--noeviction-databases", 8]
+    with start("apus", *options, *DEBUG, workers=workers).wire() as wire:
+        assert write(wire, 8, 2000) == []
+        assert wire.call("CONFIG", "SET", "database-maxmemory", "8 10kb") == "OK"
+        wait_for(lambda: used(wire, 8) < LIMIT, 30)
+
+        assert wire.call("DEBUG", "RELOAD") == "OK"
+
+        wait_for(lambda: used(wire, 8) < LIMIT, 30)
+        assert wire.call("DBSIZE") == 2000
 
 
 def test_a_database_that_can_evict_refuses_no_write_of_parallel_clients(start):

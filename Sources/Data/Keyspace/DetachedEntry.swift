@@ -22,8 +22,8 @@ public struct DetachedEntry: ~Copyable {
 
     public func bless() { entry.isBlessed = true }
 
-    /// Lets `body` add elements. It may read other values, whose tables can resize meanwhile and still belong to the
-    /// database that pays. A value that has failed is half-built, and its size tells nothing.
+    /// Lets `body` add elements. It may read other values of the database that pays, whose tables can resize meanwhile
+    /// and still belong to it. A value that has failed is half-built, and its size tells nothing.
     func fill<Failure: Error>(_ body: (Entry) throws(Failure) -> Void) throws(Failure) {
         let (ownedBytes, usedBytes) = (memory.ownedBytes, entry.usedBytes)
         do {

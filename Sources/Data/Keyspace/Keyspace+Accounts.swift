@@ -64,7 +64,7 @@ extension Keyspace {
 
     /// Charges all further allocations to `database`, and credits it with all freed blocks.
     @inline(__always)
-    func charge(_ database: Int) { if database != ledger.payer { changePayer(to: database) } }
+    package func charge(_ database: Int) { if database != ledger.payer { changePayer(to: database) } }
 
     @inline(never)
     private func changePayer(to database: Int) {

@@ -99,6 +99,8 @@ public struct Conditions: Sendable {
     public var keepsOldData = false
     /// Until this time, a loading delays commands instead of refusing them. In steady milliseconds.
     public var loadingDelayEnd: Int64 = 0
+    /// How many loadings have begun since the start.
+    public var loadingCount = 0
     var slowScripts: [SlowScript] = []
     /// The running snapshot, which must see each key before a command changes it.
     var snapshot: Snapshot?

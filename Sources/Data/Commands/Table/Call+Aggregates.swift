@@ -48,6 +48,8 @@ extension Call {
         _ fill: (Value) -> Void
     ) {
         let keyspace = keyspace(of: key)
+        // Otherwise, a lookup in `fill` would leave the first elements in the account of another database.
+        keyspace.charge(database)
         let result = keyspace.makeDetached(type, key: key.bytes, fill)
         let count = result.withEntry { Value(entry: $0, keyspace: keyspace).count }
         if count > 0 {

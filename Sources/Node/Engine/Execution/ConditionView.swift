@@ -33,6 +33,7 @@ struct ConditionView {
     private(set) var recoveringSlots = SlotSet()
     private(set) var standby = StandbyMode()
     private(set) var caches: DatabaseMask = []
+    private(set) var loadingCount = 0
 
     /// Whether this node counts as a primary, but may still get changes from its former primary, or have a successor.
     private var isChangingRole = false
@@ -74,7 +75,7 @@ struct ConditionView {
         gatewayPause = conditions.pauses[.gateway]
         awaitsDecision = conditions.decisionCount > 0 || isBeingPromoted
         (awaitsReplicas, writeRefusal) = (conditions.awaitsReplicas, conditions.writeRefusal)
-        caches = conditions.caches
+        (caches, loadingCount) = (conditions.caches, conditions.loadingCount)
         (lacksOnlyQuorum, holdsCacheWrites) = (conditions.lacksOnlyQuorum, conditions.holdsCacheWrites)
         primaryAddress = isClusterEnabled ? nil : conditions.primaryAddress
         (loadingDelayEnd, keepsOldData) = (conditions.loadingDelayEnd, conditions.keepsOldData)

@@ -3,7 +3,6 @@
 // As with `maxmemory`, the check comes before a command, a transaction or the first write of a script. So one of them
 // can take a database beyond its limit, but none stops in the middle.
 
-internal import ApusCluster
 internal import ApusCommands
 internal import ApusKeyspace
 internal import ApusProtocol
@@ -147,7 +146,10 @@ public final class DatabaseLimiter {
     ///
     /// - Returns: whether more can be evicted now.
     public func reclaimInIdleTime() -> Bool {
-        guard isBinding else { return false }
+        guard isBinding else {
+            packer = DatabasePacker()  // Meanwhile, a primary or a source sends uncompressed values.
+            return false
+        }
         let deadline = core.ticks.now() &+ executor.settings.evictionTicks
         return budget.limits.contains { evict(downTo: $0, until: deadline) }
     }

@@ -9,6 +9,8 @@ internal import ApusKeyspace
 struct DatabasePacker {
     /// By database and partition. A round stays without positions until its database is within its limit.
     private var rounds: [Int: [Int: Freezer.Position]] = [:]
+    /// The rounds belong to the data of this loading. The next one brings uncompressed values again.
+    private var loadingCount = 0
 
     /// Does a slice of the round of a database. No partition may be locked.
     ///
@@ -18,6 +20,7 @@ struct DatabasePacker {
         -> Freezer.Progress
     {
         let database = limit.database
+        if exchange(&loadingCount, with: executor.adopted.loadingCount) != loadingCount { rounds = [:] }
         guard let store = executor.cooler.store, store.packs else { return .exhausted }
         if rounds[database] == nil, excess > limit.byteCount / 16 {
             let partitions = 0..<executor.core.partitions.count

@@ -71,6 +71,7 @@ extension Storage {
             conditions.keepsOldData = oldData != .removed
             // Without this delay, replicas with few data would reply with errors for a moment.
             conditions.loadingDelayEnd = now + 100
+            conditions.loadingCount += 1
         }
         executor.learnConditions()
         executor.applyExpiryMode()
