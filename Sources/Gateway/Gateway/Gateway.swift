@@ -314,13 +314,13 @@ package final class Gateway {
             link.flush()
             link.isActive = link.multiplexer?.isAtRest == false
         }
-        active.outgoing.removeAll { !$0.isActive }
+        if !active.outgoing.isEmpty { active.outgoing.removeAll { !$0.isActive } }
         for link in active.incoming {
             if link.multiplexer.hasWork { link.receive() }
             link.flush()
         }
         for link in active.incoming { link.isActive = !link.isClosed && !link.multiplexer.isAtRest }
-        active.incoming.removeAll { !$0.isActive }
+        if !active.incoming.isEmpty { active.incoming.removeAll { !$0.isActive } }
     }
 
     private func advanceAlerted() {

@@ -22,16 +22,23 @@ package final class MessageAuthenticator {
 
     /// The code of `head` followed by `body`; nil if OpenSSL fails.
     package func code(of head: [UInt8], _ body: Bytes) -> [UInt8]? {
-        head.withBytes { withCode(of: $0, body, \.array) }
+        var code: [UInt8] = []
+        let isMade = head.withBytes { head in
+            withCode(of: head, body) {
+                code = $0.array
+                return true
+            }
+        }
+        return isMade ? code : nil
     }
 
-    /// The same without an allocation: it lends the code to `use`.
-    package func withCode<Result>(of head: Bytes, _ body: Bytes, _ use: (Bytes) -> Result) -> Result? {
+    /// Lends the code to `use`, without an allocation. Returns the result of `use`, or false if OpenSSL fails.
+    package func withCode(of head: Bytes, _ body: Bytes, _ use: (Bytes) -> Bool) -> Bool {
         unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: Self.codeLength) { code in
             var length = 0
             guard unsafe EVP_MAC_init(context, nil, 0, nil) == 1, add(head), add(body), let base = code.baseAddress,
                 unsafe EVP_MAC_final(context, base, &length, Self.codeLength) == 1
-            else { return nil }
+            else { return false }
             return use(unsafe Bytes(base: base, count: Self.codeLength))
         }
     }

@@ -17,9 +17,7 @@ enum ClusterCommands {
             + ClusterTopologyCommands.all + ClusterEventsCommand.all + [ClusterTransactionsCommand.transactions]
             + SlotStatsCommand.all + AtomicMigrationCommands.all + MigrationTaskCommands.all + AutopilotCommands.all
             + EverywhereCommand.all + RelayCommand.all + ClockCommand.all + PlacementCommands.all + StandbyCommands.all
-            + [
-                RecoveryCommand.recovery
-            ]
+            + [RecoveryCommand.recovery]
     )
 
     static let readonly = Command(

@@ -165,7 +165,7 @@ private struct RecordSigner {
     /// Returns the result of `use`; false if there is no code.
     mutating func withNextCode(for record: Bytes, _ use: (Bytes) -> Bool) -> Bool {
         count += 1
-        return withBigEndian(count) { authenticator.withCode(of: $0, record, use) } == true
+        return withBigEndian(count) { authenticator.withCode(of: $0, record, use) }
     }
 }
 
