@@ -42,3 +42,10 @@ def test_only_the_first_promotion_of_a_replica_excuses_a_copy(budget, replicas):
 
 def test_an_excuse_lasts_for_one_round(budget):
     assert [budget.excess(count) for count in (1, 2)] == [0, 1]
+
+
+@pytest.mark.parametrize(("failed", "excess"), [("a3", 0), ("a1", 1)])
+def test_a_drain_excuses_a_copy_only_if_the_drained_shard_has_had_a_fault(failed, excess):
+    budget = CopyBudget()
+    budget.allow_for_drain(SimpleNamespace(members=[SimpleNamespace(name="a3")]), {failed})
+    assert budget.excess(1) == excess

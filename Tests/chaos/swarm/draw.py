@@ -113,7 +113,9 @@ class Draw:
     @property
     def memory_bytes(self) -> int:
         """The `maxmemory`. It leaves room for the ballast, unless a tier can take that."""
-        lacks_room = {Feature.TLS, Feature.WORKERS} <= self.features and Feature.TIER not in self
+        # After a switch, a node has also been an applier. No tier can take the buffers of its links and its copy.
+        has_relief = Feature.TIER in self and Feature.STANDBY not in self
+        lacks_room = {Feature.TLS, Feature.WORKERS} <= self.features and not has_relief
         return self.sizes.memory_bytes + (BUFFER_BYTES if lacks_room else 0)
 
     @property

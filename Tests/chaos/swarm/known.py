@@ -27,14 +27,7 @@ class KnownFault:
         return fits and self.features <= features and self.faults.issubset(during.faults)
 
 
-KNOWN_FAULTS: tuple[KnownFault, ...] = (
-    KnownFault(
-        "If a standby needs a new copy while its applier restarts, that node and its successor each make one.",
-        frozenset({Fault.LONG_SCRIPTS, Fault.POWER_LOSS}),
-        {Check.STANDBY: r"the standby has made 1 copies without a reason"},
-        frozenset({Feature.STANDBY}),
-    ),
-)
+KNOWN_FAULTS: tuple[KnownFault, ...] = ()
 
 
 def explanation(finding: Finding, features: frozenset[Feature], during: Round) -> KnownFault | None:

@@ -148,7 +148,7 @@ class Rounds:
         if faults.operation in OF_REGIONS:
             self._definitions.define()  # A switch brings the standby's initial passwords (docs/standby.md).
         if self._follower:
-            self._follower.note_operation(faults.operation, scene.shard)
+            self._follower.note_operation(faults.operation, scene.shard, self.effects)
         self._note_other_failovers(scene)
         return start, end
 

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from fleet import retry
-from layout import Shard
+from layout import Shard, slot_of
 from servers import Server, Unsettled, Violation
 from settings import PORT
 from swarm.checks.copies import wait_for_archive
@@ -125,9 +125,14 @@ def _promote(scene: Scene, leader: Site, standby: Site) -> None:
     wait_for_present(standby)
     is_away = chance.random() < 0.8
     is_uneven = is_away and is_direct and chance.random() < 0.3
-    first = chance.choice(leader.wait_for_health().shards).members if is_uneven else ()
+    layout = leader.wait_for_health() if is_uneven else None
+    first = chance.choice(layout.shards).members if layout else ()
+    first_keys = {key for key in LISTS if layout and layout.owner(slot_of(key)) in first}
     flags = [chance.choice(["--each-shard", "--force"])] if first else []
     with _appending(scene, leader, standby) as (old, new):
+        # Some writes must be so old that the first shard has uploaded them.
+        time.sleep(UPLOAD_SECONDS + 0.5 if first else 0)
+        first_failed_at = time.time()
         with _region_away(scene, leader, first) if is_away else contextlib.nullcontext():
             failed_at = time.time()
             time.sleep(0 if is_direct else 2 * UPLOAD_SECONDS)
@@ -140,7 +145,13 @@ def _promote(scene: Scene, leader: Site, standby: Site) -> None:
     lists, found = _lists(standby), list(late_writes(old, max(promoted_at, returned_at) + FENCE_SECONDS))
     kept_until = datetime.fromisoformat(re.findall(r"source up to (\S+Z)", output)[-1]).timestamp() - 0.1
     lost = [each for each in old if each.lengths and all(each.value not in lists[key] for key in each.keys)]
-    if flags != ["--force"] and (dropped := [each for each in lost if each.end < failed_at - UPLOAD_SECONDS]):
+    # The shard that has stopped first has uploaded nothing since.
+    dropped = [
+        each
+        for each in lost
+        if each.end < (first_failed_at if first_keys & {*each.keys} else failed_at) - UPLOAD_SECONDS
+    ]
+    if flags != ["--force"] and dropped:
         found.append(f"the promotion has dropped {len(dropped)} uploaded writes, beginning with {dropped[0]}")
     # After the common end of the shards, a transaction may be incomplete.
     later = [] if flags == ["--each-shard"] else [replace(each, lengths=()) for each in old if each.end >= kept_until]

@@ -21,6 +21,10 @@ class CopyBudget:
         self._allowed_count += 1 + self._take_promotions()
         self._rolled_back |= {node: len(node.log) for node in shard.replicas}
 
+    def allow_for_drain(self, shard: Shard, failed_names: set[str]) -> None:
+        """A node that fails just after it has given the last slots away can take the end of its log with it."""
+        self._allowed_count += any(node.name in failed_names for node in shard.members)
+
     def excess(self, copy_count: int) -> int:
         """An allowance that was not used by now is void."""
         allowed = self._allowed_count + self._take_promotions()

@@ -60,7 +60,7 @@ class Follower:
             self.site.fleet.wait_until(self._require_audit)
         self._unanswered = [finding.symptom for client in clients for finding in client.take_findings()]
 
-    def note_operation(self, operation: Fault | None, shard: Shard) -> None:
+    def note_operation(self, operation: Fault | None, shard: Shard, effects: Effects) -> None:
         """Some operations change data without the log, so the standby may need a new copy."""
         if operation in DISASTERS:
             self._follow_again()
@@ -68,6 +68,8 @@ class Follower:
             self._copies.accept(wait_for_present(self.site))
         if operation is Fault.ROLLBACK:
             self._copies.allow_for_rollback(shard)
+        if operation is Fault.REMOVE_SHARD:
+            self._copies.allow_for_drain(shard, effects.failed_nodes)
 
     def symptoms(self, expected: Digests, may_have_evicted: bool) -> Iterator[str]:
         yield from self._unanswered
