@@ -6,6 +6,7 @@ the models find the faults of the old rules, need each new rule, and reach write
 """
 
 import argparse
+import hashlib
 import re
 import resource
 import shutil
@@ -17,6 +18,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 MODELS = Path(__file__).resolve().parent
+#: For each model, the digest of the text and the configurations with which it has last passed.
+RECORD = MODELS / "passed.txt"
 MEMORY_MEGABYTES = 3800
 CPU_SECONDS = 600
 
@@ -321,17 +324,38 @@ def check(configuration: Configuration, folder: Path) -> str:
     return f"holds in {count}"
 
 
+def record_line(model: str) -> str:
+    configurations = [entry for entry in SMALL if entry.model == model]
+    content = (MODELS / f"{model}.pml").read_bytes() + repr(configurations).encode()
+    return f"{model} {hashlib.sha256(content).hexdigest()[:16]}"
+
+
+def all_models() -> list[str]:
+    return sorted({entry.model for entry in SMALL})
+
+
+def due_models(turn: int) -> set[str]:
+    """A search gives the same result each time. One unchanged model runs all the same, and so tests this program."""
+    models, passed = all_models(), RECORD.read_text().splitlines()
+    return {model for model in models if record_line(model) not in passed} | {models[turn % len(models)]}
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--large", action="store_true", help="use greater bounds, and remove the remaining rules")
     parser.add_argument("--only", default="", metavar="TEXT", help="run the configurations whose name contains TEXT")
     parser.add_argument("--trace", action="store_true", help="also print the expected counterexamples")
+    parser.add_argument("--turn", type=int, help="run the models that have changed, and one other, which this chooses")
+    parser.add_argument("--record", action="store_true", help=f"run all models, and write {RECORD.name} if they pass")
     arguments = parser.parse_args()
+    if arguments.record and (arguments.large or arguments.only or arguments.turn is not None):
+        parser.error("--record needs a run of all models with their usual bounds")
     for tool in ("spin", "gcc"):
         if shutil.which(tool) is None:
             parser.error(f"{tool} is not installed")
     named = [(f"{entry.model}: {entry.name}", entry) for entry in (LARGE if arguments.large else SMALL)]
-    selected = [(name, entry) for name, entry in named if arguments.only in name]
+    due = set(all_models()) if arguments.turn is None else due_models(arguments.turn)
+    selected = [(name, entry) for name, entry in named if arguments.only in name and entry.model in due]
     if not selected:
         parser.error(f"no configuration has {arguments.only!r} in its name")
 
@@ -348,6 +372,8 @@ def main() -> int:
                 failed += 1
                 print(f"FAIL {name}: {error}", flush=True)
     print(f"{len(selected) - failed} passed, {failed} failed")
+    if arguments.record and not failed:
+        RECORD.write_text("".join(f"{record_line(model)}\n" for model in all_models()))
     return 1 if failed else 0
 
 

@@ -21,11 +21,15 @@ def debug(job: Job) -> Job:
     return replace(job, name=f"{job.name}-debug", command=(*STEPS, "with_debug_build", *job.command[len(STEPS) :]))
 
 
+def release(job: Job) -> Job:
+    """Returns a job of lockstep for the release server. The build with assertions would take a fifth of the hour."""
+    return replace(job, command=(*STEPS, "with_release_build", *job.command[len(STEPS) :]))
+
+
 HEADERS = ("build-tools",)
 TOOLS = ("tools",)
 DEBUG = ("tools", "build-debug")
 RELEASE = ("tools", "suites", "build-release")
-ASSERTING = ("tools", "build-asserting")
 SIMULATOR = ("build-simulator",)
 
 QUICK_PARTS = "lint model integration crash lockstep fuzz conformance"
@@ -34,6 +38,8 @@ SUITE_JOBS = f"--jobs {min(2 * len(os.sched_getaffinity(0)), 8)}"
 UNTIMED_PROMISES = "--promises always no dump"
 #: Each test runs with one of its numbers of workers. All cases would take half of the hour that the whole plan has.
 IN_TURNS = replace(parts.UNTIMED, command=(*STEPS, "integration_in_turns", "-m", "not alone"))
+#: With random features, a run on the debug server can take eight minutes.
+WITH_ASSERTIONS = "--features standby transactions --faults failover+kill switch+at-tool"
 GATEWAY_SUITE = replace(with_arguments(parts.CONFORMANCE, "--gateway"), name="conformance-gateway")
 
 BUILD_TOOLS = planned(step("build-tools", "install_build_tools"), 60, ())
@@ -72,15 +78,14 @@ LONG_RUNS = [
     planned(parts.TOOLS, 360, HEADERS, f"{QUICK_PARTS} chaos libraries install"),
     planned(step("suites", "download_suites conformance libraries install"), 300, TOOLS),
     planned(parts.SWARM_CHECKER, 30, TOOLS),
-    planned(parts.MODEL, 300, TOOLS, mode=Mode.IDLE),
+    planned(replace(parts.MODEL, command=(*STEPS, "model_in_turns")), 60, TOOLS, mode=Mode.IDLE),
     planned(parts.BUILD_SIMULATOR, 180, HEADERS, mode=Mode.IDLE),
     planned(IN_TURNS, 1320, RELEASE, "--quick"),
     planned(parts.cold("tiered", parts.UNTIMED, "--quick", "-k", parts.COLD_SAMPLE), 60, RELEASE),
     *(planned(job, 60, RELEASE) for job in parts.SWARMS),
-    planned(parts.BUILD_ASSERTING, 780, HEADERS, mode=Mode.IDLE),
-    planned(parts.LOCKSTEP, 300, ASSERTING, "--runs 8 --no-shrink"),
-    planned(parts.LOCKSTEP_TWICE, 120, ASSERTING, "--no-shrink"),
-    *(planned(job, 40, ASSERTING) for job in parts.LOCKSTEP_CONTROLS),
+    planned(release(parts.LOCKSTEP), 300, RELEASE, "--runs 4 --seconds 300 --no-shrink"),
+    planned(release(parts.LOCKSTEP_TWICE), 120, RELEASE, "--no-shrink"),
+    *(planned(release(job), 40, RELEASE) for job in parts.LOCKSTEP_CONTROLS),
     planned(parts.CRASH, 90, RELEASE, f"--kills 30 {UNTIMED_PROMISES}"),
     planned(parts.FUZZ, 80, RELEASE, "--seconds 45"),
     planned(parts.LIBRARIES, 180, RELEASE, "--quick"),
@@ -102,6 +107,7 @@ ALL = [
     *LONG_RUNS,
     planned(parts.BUILD_DEBUG, 780, HEADERS, mode=Mode.IDLE),
     *BASICS,
+    planned(debug(parts.LOCKSTEP), 300, DEBUG, f"--runs 1 {WITH_ASSERTIONS} --no-shrink"),
     # Other jobs wait for the debug build, so it gets the idle time first.
     replace(SIMULATE, after=SIMULATOR + DEBUG),
 ]

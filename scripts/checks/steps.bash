@@ -26,6 +26,8 @@ with_debug_build() {
     "$@"
 }
 
+with_release_build() { APUS_SERVER=${APUS_SERVER:-"'$server' server"} "$@"; }
+
 # with_cold_values packed|tiered STEP ... runs a step on servers that make each value cold after each command.
 with_cold_values() {
     local -A options=([packed]="--value-compression yes" [tiered]="--tier-dir tier --tier-size 1gb")
@@ -80,6 +82,8 @@ turn() {
     tree=$(git rev-parse HEAD:Sources 2>/dev/null) || tree=0
     echo $((16#${tree:0:2}))
 }
+
+model_in_turns() { model --turn "$(turn)"; }
 
 # Runs an eighth of the 200 seeds.
 simulate_in_turns() { simulate --first $(($(turn) % 8 * 25)) --seeds 25; }
