@@ -135,6 +135,8 @@ class Program(plain.Program):
         if self.random.random() < 0.8:
             return [self.step()]
         watching = self.one_of([], [["WATCH", *self.random.sample(KEYS, 4)], self.script()])
+        if "HSETEX" in repr(watching).upper():
+            watching = []  # With a past time, it ends a WATCH in Redis even if nothing changes (differences.md).
         return [*watching, ["MULTI"], *(self.step() for _ in range(self.random.randint(1, 4))), ["EXEC"]]
 
 
