@@ -1,5 +1,7 @@
 // Tests where a worker evicts keys, and when it must begin.
 
+import ApusConfiguration
+import ApusNodeSimulator
 import Testing
 
 @testable import ApusEngine
@@ -11,6 +13,18 @@ import Testing
         let chosen = [nil, 2, nil, 2, nil].map { evictor.nextPartition(preferring: $0) }
 
         #expect(chosen == [0, 2, 1, 2, 0])
+    }
+
+    @Test(arguments: [1, 4])
+    func `refuses a write if no key may be evicted, however short its time is`(workers: Int) {
+        let node = TestNode(workers: workers)
+        let client = node.client()
+        #expect(client.say("SET kept 1") == "+OK")
+
+        node.configure { ($0.maxMemory, $0.maxMemoryPolicy, $0.maxMemoryEvictionTenacity) = (1, .volatileLRU, 0) }
+
+        #expect(client.say("SET new 1").hasPrefix("-OOM"))
+        #expect(client.say("DBSIZE") == ":1")
     }
 
     @Test func `gives a large partition as many steps as its share of the keys`() {

@@ -78,7 +78,7 @@ def test_a_new_value_keeps_the_flag_and_another_key_brings_its_own(start, worker
 
 @pytest.mark.parametrize("policy", ["allkeys-lru", "allkeys-random", "volatile-ttl"])
 def test_no_policy_evicts_a_blessed_key(start, workers, policy):
-    node = start("apus", "--maxmemory-policy", policy, workers=workers)
+    node = start("apus", "--maxmemory-policy", policy, "--maxmemory-eviction-tenacity", 100, workers=workers)
     with node.wire() as wire:
         wire.pipeline([("SET", key, "x" * 2000, "EX", 999) for key in range(300)])
         wire.pipeline([("BLESS", "SET", key, "NO-EVICT") for key in range(100)])

@@ -177,7 +177,8 @@ public final class DatabaseLimiter {
                 }
                 hasFreed = executor.call.keyspace(ofSlot: home ?? turn).reclaim(from: limit.database)
             }
-            (fruitless, wasBusy, stepCount) = (hasFreed ? 0 : fruitless + 1, wasBusy || !isFree, stepCount + 1)
+            (fruitless, wasBusy) = (hasFreed ? 0 : fruitless + 1, wasBusy || !isFree)
+            if hasFreed { stepCount += 1 }
             if hasFreed, stepCount % 8 == 0, core.ticks.now() >= deadline { return true }
         }
         // That the limit is exceeded proves nothing, because another worker may have just added keys.

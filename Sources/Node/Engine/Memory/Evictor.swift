@@ -88,7 +88,7 @@ public final class Evictor {
                 repeat {
                     hasFreed = reclaimStep(in: keyspace)
                     executor.publishMemory()
-                    steps += 1
+                    if hasFreed { steps += 1 }
                 } while hasFreed && core.partitions.count == 1 && core.memory.room < 0 && steps % 8 != 0
                     && !hasFreedDisk
                 if executor.placement != .spread {
@@ -113,7 +113,8 @@ public final class Evictor {
                 room = .exhausted
                 break
             }
-            if steps % 8 == 0 || !isFree, core.ticks.now() >= deadline {
+            // A step in vain must not end the search, because the command would then run beyond the limit.
+            if hasFreed && steps % 8 == 0 || !isFree, core.ticks.now() >= deadline {
                 room = mayEvict ? .working : .exhausted
                 break
             }
