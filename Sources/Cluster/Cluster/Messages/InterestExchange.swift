@@ -75,7 +75,7 @@ struct InterestExchange: Sendable {
         where !knowledge[index].askedAt.isAfter(core.now - Self.questionInterval)
             && core.nodes[index].reported.featureLevel?.supports(.channelFilters) == true
         {
-            guard let link = core.nodes[index].outbound, core.links[link].hasAnswered else { continue }
+            guard let link = core.answeredLink(to: index) else { continue }
             knowledge[index].askedAt = core.now
             send(.question(time: core.now.milliseconds), to: index, or: link, &core)
         }
