@@ -210,14 +210,19 @@ def test_a_drill_stops_nobody_and_can_become_a_standby_again(start, tmp_path):
     assert east.node.call("INCR", "a") == 2
 
 
+def die_before_the_upload(node):
+    """Leaves a write of `{a}late` in the spool of a dead primary."""
+    node.call("CONFIG", "SET", "archive-interval", 60)
+    time.sleep(0.5)
+    node.call("SET", "{a}late", 1)
+    node.kill()
+
+
 @pytest.mark.parametrize("flag", ["--each-shard", "--force"])
 def test_a_promotion_names_a_shard_that_has_died_first(start, tmp_path, flag):
     options = (*DURABLE, "--appendfsync", "always", "--cluster-require-full-coverage", "no")
     east, west = pair(start, tmp_path, (2, 0), *options)
-    east.nodes[1].call("CONFIG", "SET", "archive-interval", 60)
-    time.sleep(0.5)
-    east.nodes[1].call("SET", "{a}late", 1)
-    east.nodes[1].kill()
+    die_before_the_upload(east.nodes[1])
     time.sleep(3)
     east.node.call("INCR", "{b}")
     wait_for(lambda: "INCR" in east.archive.run("find", "INCR", code=None).stdout.replace("No INCR", ""), 30)
@@ -245,10 +250,7 @@ def test_no_cursor_of_the_feed_skips_the_late_changes_of_a_silent_shard(start, t
 
     east.node.call("SET", "{b}early", 1)
     east.archive.catch_up()
-    east.nodes[1].call("CONFIG", "SET", "archive-interval", 60)
-    time.sleep(0.5)
-    east.nodes[1].call("SET", "{a}late", 1)
-    east.nodes[1].kill()
+    die_before_the_upload(east.nodes[1])
     time.sleep(1)
     east.node.call("INCR", "{b}")
     wait_for(lambda: "INCR" in follow("earliest", "--each-shard")[0], 30, 0.2)
