@@ -61,6 +61,21 @@ import Testing
         #expect(catalog.windows == [0..<8000, 18_000..<20_000] && catalog.cut(at: 12_000) == nil)
     }
 
+    @Test(arguments: [(Beginning.empty, 15_000), (.otherData, 18_000)])
+    func `needs no snapshot after a restart without keys`(beginning: Beginning, start: Int64) {
+        var restarted = timeline(2, 15..<20, bases: [18])
+        var origin = restarted.notes[0].origin
+        (origin.predecessor, origin.predecessorEnd) = (1, 100)
+        restarted.notes = [Note(serial: 1, time: origin.time, origin: origin, claim: Claim(owning: Self.all))]
+        restarted.notes[0].provenance = Provenance(shard: nil, beginning: beginning)
+        for time: Int64 in [15_000, 18_000] { restarted.add(ObjectName(.definitions, of: 2, at: time)) }
+
+        let catalog = Catalog([timeline(1, 0..<10), restarted])
+
+        #expect((15..<20).map { catalog.cut(at: 1000 * $0) != nil } == (15..<20).map { 1000 * $0 >= start })
+        #expect(catalog.cut(at: 19_000)?.parts.map(\.route.base.time) == [18_000])
+    }
+
     @Test func `uses no replaced primary in place of a missing object`() {
         let successor = timeline(2, 10..<20, after: (1, 9), lacking: 12, claims: [0: Claim(owning: Self.all, epoch: 2)])
         let catalog = Catalog([timeline(1, 0..<16), successor, timeline(3, 17..<18, after: (1, 16))])

@@ -11,7 +11,7 @@ import pytest
 import stored
 import tool
 from archives import Archive, apus, moment, status
-from wire import wait_for, wait_for_value
+from wire import is_error, wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -84,10 +84,9 @@ def test_some_keys_return_with_their_time_to_live(start, archive):
         ("--appendonly yes", signal.SIGTERM),
         ("--appendonly yes", signal.SIGKILL),
         ("--save 900 1", signal.SIGTERM),
-        # These nodes lose their data, so they must begin a snapshot within 100 ms.
-        pytest.param("--save 900 1", signal.SIGKILL, marks=pytest.mark.alone),
-        pytest.param("", signal.SIGTERM, marks=pytest.mark.alone),
-        pytest.param("", signal.SIGKILL, marks=pytest.mark.alone),
+        ("--save 900 1", signal.SIGKILL),
+        ("", signal.SIGTERM),
+        ("", signal.SIGKILL),
     ],
 )
 def test_a_restart_leaves_no_gap(start, archive, sign, options):
@@ -102,6 +101,32 @@ def test_a_restart_leaves_no_gap(start, archive, sign, options):
 
     assert values(archive, start("apus"), moments) == [1, 2, 2, kept + 1]
     assert len(archive.windows()) == 1 and status(node)["archive_gaps"] == "0"
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_an_empty_restart_leaves_no_gap_before_a_late_snapshot(start, archive, tmp_path, is_cluster):
+    node, target = start("apus", *archive.options, cluster=is_cluster), start("apus")
+    if is_cluster:
+        node.add_slots(0, 16383)
+        wait_for_value("OK", lambda: node.call("SET", "n", 0))
+        assert not is_error(node.call("CLUSTER", "EVERYWHERE", "FUNCTION", "LOAD", stored.LIBRARY))
+    archive.catch_up()
+    away = archive.path.rename(tmp_path / "away")
+    archive.path.touch()
+    # A node takes no snapshot while two wait in its spool.
+    for _ in range(3):
+        node.kill()
+        node.start()
+        wait_for_value("OK", lambda: node.call("SET", "n", 0))
+        time.sleep(0.5)
+    moments = count_up(node, 2)
+    libraries = node.call("FUNCTION", "LIST")
+    archive.path.unlink()
+    away.rename(archive.path)
+    wait_for(lambda: any(end > moments[-1] for _, end in archive.windows()), 40)
+
+    assert values(archive, target, moments) == [1, 2]
+    assert target.call("FUNCTION", "LIST") == libraries and len(libraries) == is_cluster
 
 
 def test_a_promoted_replica_uploads_the_end_of_its_primary(start, archive):

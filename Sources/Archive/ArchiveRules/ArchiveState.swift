@@ -203,14 +203,7 @@ package struct ArchiveState: Sendable {
             }
             guard let name = activeWriter, retries[lane]?.allowsAttempt(at: now.steady) != false else { return nil }
             if lane == .log,
-                let job = permit.nextJob(
-                    facts,
-                    as: name,
-                    progress,
-                    queue,
-                    shardSince: shardSince,
-                    at: now.steady
-                )
+                let job = permit.nextJob(facts, as: name, progress, queue, shardSince: shardSince, at: now.steady)
             {
                 return job
             }

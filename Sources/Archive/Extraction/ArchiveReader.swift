@@ -42,12 +42,7 @@ package struct ArchiveReader: Sendable {
     package var renamings: [(old: String, new: String)] = []
 
     /// - Parameter listsAll: false to list only the newest objects, and later those that are needed.
-    package init(
-        _ settings: ArchiveSettings,
-        listsAll: Bool,
-        attemptCount: Int = 8,
-        _ reporter: any Reporter
-    ) throws {
+    package init(_ settings: ArchiveSettings, listsAll: Bool, attemptCount: Int = 8, _ reporter: any Reporter) throws {
         guard
             let archive = try Archive(
                 settings.openStore(attemptCount: attemptCount),

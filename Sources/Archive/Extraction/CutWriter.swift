@@ -210,13 +210,7 @@ struct CutWriter {
         }
         head.records.forEach(follow)
         try node.adopt(head.settings ?? assumedSettings)
-        try node.load { loader in
-            try archive.fetch(part.route.base.parts) { _, content in
-                try content.get().withBytes(loader.append)
-                progress.add(ObjectName.partByteCount)
-                return true
-            }
-        }
+        try load(part.route.base, from: archive, into: node)
         var database: Int?
         for leg in part.route.legs {
             database = try LogReader(archive: archive, leg: leg, assumedSettings: assumedSettings).read(
@@ -243,6 +237,20 @@ struct CutWriter {
             try node.finishLog()
         }
         return (node, intents.values.sorted { $0.since < $1.since })
+    }
+
+    private func load(_ base: ArchivedTimeline.Base, from archive: Archive, into node: ScratchNode) throws {
+        guard !base.parts.isEmpty else {
+            let file = try archive.read(ObjectName(.definitions, of: base.timeline, at: base.time))
+            return try node.begin(with: SharedTable(merging: [file.withBytes(Definitions.init)]))
+        }
+        try node.load { loader in
+            try archive.fetch(base.parts) { _, content in
+                try content.get().withBytes(loader.append)
+                progress.add(ObjectName.partByteCount)
+                return true
+            }
+        }
     }
 
     private func definitions(of part: Cut.Part) throws -> Definitions? {

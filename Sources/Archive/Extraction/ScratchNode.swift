@@ -97,13 +97,8 @@ final class ScratchNode {
     func adopt(_ new: ReplaySettings) throws {
         guard exchange(&settings, with: new).values != new.values else { return }
         var configuration = node.configuration.current
-        do {
-            try configuration.change(new.values.map { (Array($0.utf8), Array($1.utf8)) }, allowsProtected: false) {
-                _,
-                _,
-                _ in
-            }
-        } catch {
+        let pairs = new.values.map { (Array($0.utf8), Array($1.utf8)) }
+        do { try configuration.change(pairs, allowsProtected: false) { _, _, _ in } } catch {
             throw ArchiveError("The log was written with a setting that this version of Apus refuses: \(error)")
         }
         try replay.add { [configuration, store = node.coldStorage] executor in
@@ -148,6 +143,16 @@ final class ScratchNode {
         else {
             throw ArchiveError("The transaction \(intent.id) has a command that this version of Apus does not know.")
         }
+    }
+
+    /// Loads what a node without keys has: the libraries and the indexes of its cluster.
+    func begin(with table: SharedTable) throws {
+        for case let source? in table.values(of: .library).values {
+            let words = OwnedArguments([Array("FUNCTION".utf8), Array("LOAD".utf8), source])
+            try withExtendedLifetime(words) { try run(words.arguments) }
+        }
+        try finishLog()
+        try adopt(table)
     }
 
     /// Creates and removes the indexes of a cluster, which are not in its log.

@@ -35,14 +35,7 @@ extension Catalog {
         var parts: [Cut.Part] = []
         for holder in holders(at: time) ?? [] where !holder.slots.isEmpty || !holder.importing.isEmpty {
             guard let route = route(to: holder.coverage, at: time) else { return nil }
-            parts.append(
-                Cut.Part(
-                    route: route,
-                    slots: holder.slots,
-                    importing: holder.importing,
-                    note: holder.note
-                )
-            )
+            parts.append(Cut.Part(route: route, slots: holder.slots, importing: holder.importing, note: holder.note))
         }
         return Cut(time: time, parts: parts.sorted { $0.slots.min() ?? 0 < $1.slots.min() ?? 0 })
     }

@@ -59,9 +59,7 @@ package struct ArchiveAdmission: Sendable {
             (!isKnown || identity.isOriginal(inode: site.spoolInode)) && token.map(identity.hasWritten) != false
         guard isOwner || hasConsent else {
             let remedy = name.node == nil ? "`apus archive extract`" : "`apus cluster recover`"
-            throw site.refusal(
-                "\(ArchiveStatus.foreignOwner) If that one is lost, \(remedy) brings its data back."
-            )
+            throw site.refusal("\(ArchiveStatus.foreignOwner) If that one is lost, \(remedy) brings its data back.")
         }
         guard isOriginal || hasConsent else {
             throw site.refusal("This node is a copy of one that writes into the archive.")
