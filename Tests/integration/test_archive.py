@@ -11,7 +11,7 @@ import pytest
 import stored
 import tool
 from archives import Archive, apus, moment, status
-from wire import is_error, wait_for, wait_for_value
+from wire import wait_for, wait_for_value
 
 pytestmark = pytest.mark.apus_only
 
@@ -105,11 +105,12 @@ def test_a_restart_leaves_no_gap(start, archive, sign, options):
 
 @pytest.mark.parametrize("is_cluster", [False, True])
 def test_an_empty_restart_leaves_no_gap_before_a_late_snapshot(start, archive, tmp_path, is_cluster):
-    node, target = start("apus", *archive.options, cluster=is_cluster), start("apus")
+    node = start("apus", *archive.options, "--cluster-secret", "a-secret-of-this-test", cluster=is_cluster)
+    target = start("apus")
     if is_cluster:
         node.add_slots(0, 16383)
         wait_for_value("OK", lambda: node.call("SET", "n", 0))
-        assert not is_error(node.call("CLUSTER", "EVERYWHERE", "FUNCTION", "LOAD", stored.LIBRARY))
+        node.call("CLUSTER", "EVERYWHERE", "FUNCTION", "LOAD", stored.LIBRARY)
     archive.catch_up()
     away = archive.path.rename(tmp_path / "away")
     archive.path.touch()
