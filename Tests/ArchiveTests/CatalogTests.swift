@@ -61,14 +61,14 @@ import Testing
         #expect(catalog.windows == [0..<8000, 18_000..<20_000] && catalog.cut(at: 12_000) == nil)
     }
 
-    @Test(arguments: [(Beginning.empty, 15_000), (.otherData, 18_000)])
-    func `needs no snapshot after a restart without keys`(beginning: Beginning, start: Int64) {
+    @Test(arguments: [(Beginning.empty, 14_999, 15_000), (.empty, 15_000, 18_000), (.otherData, 14_999, 18_000)])
+    func `needs no snapshot after a restart without files`(beginning: Beginning, first: Int64, start: Int64) {
         var restarted = timeline(2, 15..<20, bases: [18])
         var origin = restarted.notes[0].origin
         (origin.predecessor, origin.predecessorEnd) = (1, 100)
         restarted.notes = [Note(serial: 1, time: origin.time, origin: origin, claim: Claim(owning: Self.all))]
         restarted.notes[0].provenance = Provenance(shard: nil, beginning: beginning)
-        for time: Int64 in [15_000, 18_000] { restarted.add(ObjectName(.definitions, of: 2, at: time)) }
+        for time in [first, 18_000] { restarted.add(ObjectName(.definitions, of: 2, at: time)) }
 
         let catalog = Catalog([timeline(1, 0..<10), restarted])
 

@@ -1,5 +1,6 @@
 """The archive of a single server gives back any moment, and says so when it cannot."""
 
+import contextlib
 import json
 import os
 import shutil
@@ -103,31 +104,57 @@ def test_a_restart_leaves_no_gap(start, archive, sign, options):
     assert len(archive.windows()) == 1 and status(node)["archive_gaps"] == "0"
 
 
+@contextlib.contextmanager
+def full_spool(node, archive):
+    """Keeps the store away, and restarts a node until two snapshots wait in its spool. It then takes no third one."""
+    archive.catch_up()
+    away = archive.path.rename(archive.folder / "away")
+    archive.path.touch()
+    for count in (1, 2):
+        node.kill()
+        node.start()
+        wait_for_value(count, lambda: len(list((node.folder / "archive-spool").glob("base*"))), 20)
+    yield
+    end = time.time()
+    archive.path.unlink()
+    away.rename(archive.path)
+    wait_for(lambda: any(to > end for _, to in archive.windows()), 60)
+
+
 @pytest.mark.parametrize("is_cluster", [False, True])
-def test_an_empty_restart_leaves_no_gap_before_a_late_snapshot(start, archive, tmp_path, is_cluster):
+def test_a_restart_without_files_needs_no_snapshot(start, archive, is_cluster):
     node = start("apus", *archive.options, "--cluster-secret", "a-secret-of-this-test", cluster=is_cluster)
-    target = start("apus")
+    target, moments = start("apus"), []
     if is_cluster:
         node.add_slots(0, 16383)
         wait_for_value("OK", lambda: node.call("SET", "n", 0))
         node.call("CLUSTER", "EVERYWHERE", "FUNCTION", "LOAD", stored.LIBRARY)
-    archive.catch_up()
-    away = archive.path.rename(tmp_path / "away")
-    archive.path.touch()
-    # A node takes no snapshot while two wait in its spool.
-    for _ in range(3):
-        node.kill()
-        node.start()
-        wait_for_value("OK", lambda: node.call("SET", "n", 0))
-        time.sleep(0.5)
-    moments = count_up(node, 2)
-    libraries = node.call("FUNCTION", "LIST")
-    archive.path.unlink()
-    away.rename(archive.path)
-    wait_for(lambda: any(end > moments[-1] for _, end in archive.windows()), 40)
 
-    assert values(archive, target, moments) == [1, 2]
-    assert target.call("FUNCTION", "LIST") == libraries and len(libraries) == is_cluster
+    # The first of these two timelines never gets a snapshot, and the second gets a late one.
+    with full_spool(node, archive):
+        for number in (10, 20):
+            node.stop()
+            node.start()
+            wait_for_value("OK", lambda number=number: node.call("SET", "n", number))
+            moments += count_up(node)
+
+    assert values(archive, target, moments) == [11, 21]
+    assert target.call("FUNCTION", "LIST") == node.call("FUNCTION", "LIST")
+    assert len(node.call("FUNCTION", "LIST")) == is_cluster
+
+
+def test_no_restore_lacks_the_functions_of_a_file_without_keys(start, archive):
+    node, other = begin(start, archive), start("apus")
+    other.call("FUNCTION", "LOAD", stored.LIBRARY)
+    other.save()
+
+    with full_spool(node, archive):
+        node.kill()
+        shutil.copy(other.folder / "dump.rdb", node.folder)
+        [early] = count_up(node.start())
+
+    assert "cannot be restored" in archive.run("extract", archive.folder / "early", "--to", early, code=1).stderr
+    assert archive.restore(start("apus")).call("FUNCTION", "LIST") == other.call("FUNCTION", "LIST")
 
 
 def test_a_promoted_replica_uploads_the_end_of_its_primary(start, archive):

@@ -264,7 +264,10 @@ package final class Archiver: Sendable {
         }
         guard let timeline = marker.ownTimeline(in: log.history) else { return }
         logConfirmation()
-        noteDefinitions(of: timeline.id, at: clock.time(), evenIfUnchanged: false)
+        // After a restart without files, the first definitions precede the timeline, and so they stand for a base.
+        let isFirst = timeline.origin.predecessor != 0 && parts.withLock { $0.definitionsVersion == nil }
+        let isBase = isFirst && storage.loading.withLock { $0.totalBytes == 0 }
+        noteDefinitions(of: timeline.id, at: isBase ? timeline.origin.time - 1 : clock.time(), evenIfUnchanged: false)
         // The rules do not know of a base until it is written, and would ask for a second one.
         guard !storage.isSnapshotRunning.load(ordering: .acquiring) else { return }
         // While the log stands still, only the age of a base can make a new base due.

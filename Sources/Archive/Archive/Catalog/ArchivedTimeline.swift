@@ -97,11 +97,9 @@ package struct ArchivedTimeline: Sendable {
         if let origin { validTimes = (takeovers.start(of: id) ?? 0)..<(takeovers.end(of: id, origin) ?? .max) }
         segments.sort { $0.time < $1.time }
         definitions.sort { $0.time < $1.time }
-        // After a restart without keys, the first definitions are a base without parts, which precedes the snapshot.
-        if let origin, origin.predecessor != 0, notes[0].provenance?.beginning == .empty,
-            let time = definitions.first?.time, time < bases.first?.time ?? 0
-        {
-            bases.insert(Base(timeline: id, offset: origin.offset, time: time, partCount: 0), at: 0)
+        // Definitions before the origin say that the node has restarted without files. They are a base without parts.
+        if let origin, notes[0].provenance?.beginning == .empty, let name = definitions.first, name.time < origin.time {
+            bases.insert(Base(timeline: id, offset: origin.offset, time: name.time, partCount: 0), at: 0)
         }
         for segment in segments.sorted(by: { $0.range.lowerBound < $1.range.lowerBound }) {
             let (start, end) = (segment.range.lowerBound, segment.range.upperBound)

@@ -75,7 +75,7 @@ package struct Audit: Sendable {
         var report = report(on: catalog, recent: recent.map(\.id).sorted(), after: stored ?? last?.report)
         (report.fault, report.surveyFailure) = (faults.last?.description, surveyFailure)
         // A base has the time of its beginning, however long its upload takes.
-        let baseless = recent.filter(\.bases.isEmpty).compactMap(\.origin?.time)
+        let baseless = recent.filter { $0.bases.allSatisfy(\.parts.isEmpty) }.compactMap(\.origin?.time)
         cache.nextHorizon = baseless.reduce(report.restorableTime, min) - settings.arrivalMilliseconds
         cache.awaitsObjects =
             !baseless.isEmpty || !report.broken.isEmpty || report.restorableTime <= last?.report.restorableTime ?? 0
