@@ -1,6 +1,7 @@
 """Eviction of keys and clients, and refused writes, when memory is short."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -272,6 +273,21 @@ def test_other_partitions_lose_keys_if_one_has_none_to_evict(node, workers):
 
 
 @pytest.mark.apus_only
+@pytest.mark.parametrize("limit", [("--maxmemory", "10mb"), ("--database-maxmemory", "0 10mb")], ids=["node", "database"])
+def test_busy_partitions_admit_no_write_if_nothing_can_be_evicted(start, limit):
+    node = start("apus", *limit, "--maxmemory-policy", "volatile-lru", "--maxmemory-eviction-tenacity", 0, workers=4)
+
+    def fill(client):
+        with node.wire(timeout=60) as wire:
+            for batch in range(100):
+                wire.pipeline([("SET", f"{client}:{batch}:{number}", "x" * 1000) for number in range(100)])
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(fill, range(8)))
+
+    assert 1000 < node.call("DBSIZE") < 12_000
+
+
 @pytest.mark.apus_only
 def test_no_write_is_refused_while_the_only_partition_with_keys_to_evict_is_busy(start):
     # In a cluster, a script locks only the partition of its slot. With this tenacity, eviction has no time limit.

@@ -156,7 +156,7 @@ public final class DatabaseLimiter {
 
     /// The partitions take turns. Returns whether the time has run out while there were keys to evict.
     private func evict(downTo limit: DatabaseLimit, until deadline: UInt64) -> Bool {
-        if !exhausted.isEmpty { exhausted.remove(limit.database) }
+        let wasExhausted = !exhausted.isEmpty && exhausted.remove(limit.database) != nil
         if executor.settings.hasColdValues {
             let excess = core.databaseUsage[limit.database] - limit.byteCount
             let progress = packer.pack(limit, excess: excess, until: deadline, executor)
@@ -182,7 +182,7 @@ public final class DatabaseLimiter {
             if hasFreed, stepCount % 8 == 0, core.ticks.now() >= deadline { return true }
         }
         // That the limit is exceeded proves nothing, because another worker may have just added keys.
-        if fruitless == partitionCount, !wasBusy { exhausted.insert(limit.database) }
+        if fruitless == partitionCount, !wasBusy || wasExhausted && stepCount == 0 { exhausted.insert(limit.database) }
         return false
     }
 }

@@ -45,6 +45,7 @@ public final class Evictor {
     ///
     /// - Returns: whether more can be reclaimed now.
     public func reclaimInIdleTime() -> Bool {
+        if isExhausted, core.memory.room >= 0 { isExhausted = false }
         guard executor.settings.isMemoryLimited, core.memory.room < 0 else { return false }
         call.now = executor.unixNow
         return reclaim(until: core.ticks.now() &+ executor.settings.evictionTicks) == .working
@@ -65,8 +66,7 @@ public final class Evictor {
     private func reclaim(until deadline: UInt64) -> Outcome {
         if executor.settings.hasColdValues, executor.cooler.makeRoom().makesRoom { return .waiting }
         guard mayReclaim else { return .enough }
-        var (room, fruitless, steps) = (Outcome.enough, PartitionSet.none, 0)
-        var wasBusy = false
+        var (room, fruitless, steps, wasBusy) = (Outcome.enough, PartitionSet.none, 0, false)
         while core.memory.room < 0 {
             if core.memory.mayHaveImports, wasBusy || !core.memory.isFreeing, executor.host.giveUpImports() {
                 room = .waiting
@@ -80,8 +80,7 @@ public final class Evictor {
                 // Another worker may have freed this partition's removed values meanwhile, but not those of others.
                 let keyspace = call.hold.keyspace(ofSlot: partition)
                 if !wasBusy, !keyspace.holdsRemovedData, core.memory.partitionToFree != nil {
-                    hasFreed = true
-                    steps += 1
+                    (hasFreed, steps) = (true, steps + 1)
                     return executor.publishMemory()
                 }
                 // If the node has only one partition, it stays locked for several steps.
@@ -99,10 +98,11 @@ public final class Evictor {
             guard mustReclaim else { break }
             // A slow script may keep the partition for a long time, and one of this worker cannot end meanwhile.
             wasBusy = !isFree && (executor.isStalled || !executor.adopted.slowScripts.isEmpty)
-            // A partition that is busy for a moment may have all the keys that can be evicted.
+            // A partition that is busy for a moment may have all the keys to evict, unless the last search found none.
+            let isUnknown = !isFree && !wasBusy && (!isExhausted || steps > 0 || core.memory.isFreeing)
             if hasFreed {
                 fruitless = .none
-            } else if isFree || wasBusy || !mayEvict {
+            } else if !isUnknown || !mayEvict {
                 fruitless.insert(partition)
             }
             if fruitless.count >= core.partitions.count, mayEvict, sparesTiered {
@@ -114,7 +114,7 @@ public final class Evictor {
                 break
             }
             // A step in vain must not end the search, because the command would then run beyond the limit.
-            if hasFreed && steps % 8 == 0 || !isFree, core.ticks.now() >= deadline {
+            if hasFreed && steps % 8 == 0 || isUnknown, core.ticks.now() >= deadline {
                 room = mayEvict ? .working : .exhausted
                 break
             }
