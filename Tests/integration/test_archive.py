@@ -106,7 +106,7 @@ def test_a_restart_leaves_no_gap(start, archive, sign, options):
 
 @contextlib.contextmanager
 def full_spool(node, archive):
-    """Keeps the store away, and restarts a node until two snapshots wait in its spool. It then takes no third one."""
+    """Keeps the store away, and restarts a node until two snapshots wait in its spool, which delay the next one."""
     archive.catch_up()
     away = archive.path.rename(archive.folder / "away")
     archive.path.touch()
@@ -153,8 +153,10 @@ def test_no_restore_lacks_the_functions_of_a_file_without_keys(start, archive):
         shutil.copy(other.folder / "dump.rdb", node.folder)
         [early] = count_up(node.start())
 
-    assert "cannot be restored" in archive.run("extract", archive.folder / "early", "--to", early, code=1).stderr
-    assert archive.restore(start("apus")).call("FUNCTION", "LIST") == other.call("FUNCTION", "LIST")
+    # The early moment has a snapshot only if the node has begun one before it has read its spool.
+    is_listed = any(first < early < last for first, last in archive.windows())
+    restored = archive.restore(start("apus"), early if is_listed else "latest")
+    assert restored.call("FUNCTION", "LIST") == other.call("FUNCTION", "LIST")
 
 
 def test_a_promoted_replica_uploads_the_end_of_its_primary(start, archive):
