@@ -58,7 +58,7 @@ def test_the_end_of_a_stale_copy_deletes_no_key(start, archive, workers, ending)
     target.call("DEL", "{a}")
     target.wire().pipeline([("SCAN", 0, "COUNT", 1000), ("RANDOMKEY",), ("KEYS", "*"), ("GET", "{b}late")])
     assert is_error(target.wire().pipeline([("ASKING",), ("BLESS", "SET", "{b}late", "NO-EVICT")])[1], "ERR no such")
-    # With a time limit, the write would be admitted while the other worker holds a partition that may have keys to evict.
+    # With a time limit, a first write is admitted while the other worker holds a partition that may have keys.
     target.call("CONFIG", "SET", "maxmemory-policy", "allkeys-lru", "maxmemory-eviction-tenacity", 100, "maxmemory", 1)
     assert is_error(target.call("SET", "{a}", 1), "OOM")
     target.call("CONFIG", "SET", "maxmemory", 0)
