@@ -145,7 +145,7 @@ final class ScratchNode {
         }
     }
 
-    /// Loads what a node without keys has: the libraries and the indexes of its cluster.
+    /// Loads the libraries and the indexes of a cluster. A node without keys has no other data.
     func begin(with table: SharedTable) throws {
         for case let source? in table.values(of: .library).values {
             let words = OwnedArguments([Array("FUNCTION".utf8), Array("LOAD".utf8), source])

@@ -51,7 +51,7 @@ final class ClusterRequestHandler {
             thread.settle()
             if request.holdsWrites { node.core.conditions.change { $0.decisionCount -= 1 } }
             if request.ticket != nil, thread.nodesKeeper.isBehind, thread.nodesKeeper.saveCount > saveCount,
-                !reply.unsent.isError
+                !reply.unsent.isError  // A refused request has changed nothing, so the save belongs to another event.
             {
                 lateReplies.append((request, reply.unsent.array, hasBusyWorker))
             } else {

@@ -78,7 +78,7 @@ extension RemoteCluster {
         return change
     }
 
-    /// What the elections have cost by which shards have healed themselves.
+    /// Returns a warning for each shard that may have lost writes when it elected a new primary by itself.
     private func lostWrites(in survey: Survey) -> [String] {
         survey.nodes.flatMap { NodeCheck($0, self, survey).findings }.filter { $0.kind == .lostWrites }.map(\.text)
     }
