@@ -79,17 +79,8 @@ def test_some_keys_return_with_their_time_to_live(start, archive):
     assert node.call("MGET", "user:1", "user:2", "user:3", "other") == [b"old", b"1", b"1", b"new"]
 
 
-@pytest.mark.parametrize(
-    ("options", "sign"),
-    [
-        ("--appendonly yes", signal.SIGTERM),
-        ("--appendonly yes", signal.SIGKILL),
-        ("--save 900 1", signal.SIGTERM),
-        ("--save 900 1", signal.SIGKILL),
-        ("", signal.SIGTERM),
-        ("", signal.SIGKILL),
-    ],
-)
+@pytest.mark.parametrize("sign", [signal.SIGTERM, signal.SIGKILL])
+@pytest.mark.parametrize("options", ["--appendonly yes", "--save 900 1", ""])
 def test_a_restart_leaves_no_gap(start, archive, sign, options):
     node = begin(start, archive, *options.split())
     node.call("CONFIG", "SET", "archive-interval", "1h")
