@@ -189,6 +189,27 @@ import Testing
         #expect(try source.read(resumes: false).map(\.last) == Array(repeating: "y", count: 20))
     }
 
+    @Test(arguments: [false, true])
+    func `repeats no change of a shard that was drained beside a silent one`(resumes: Bool) throws {
+        let third = WrittenLog(3, owning: 15495..<15496, in: source.archive)
+        second.claim.owned.subtract(slot)
+        third.write("SET a 1")
+        for log in [first, second, third] { try log.upload(through: 1100) }
+        third.write("SET a 2")
+        (third.time, third.claim) = (1150, Claim())
+        (second.time, second.donors, second.claim.epoch) = (1150, [third.id], 4)
+        second.claim.owned.formUnion(slot)
+        second.write("SET a 3")
+        try third.upload()
+        try second.upload(through: 1200)
+        #expect(try source.promoteEachShard(through: 1200) == ["SET a 1", "SET a 2", "SET a 3"])
+
+        first.write("SET b 1")
+        try source.upload(through: 1300)
+
+        #expect(try source.read(resumes: resumes) == ["SET b 1"])
+    }
+
     @Test func `knows the renamed commands of a passed step`() throws {
         first.settings = ReplaySettings(renamings: [("set", "put")])
         first.write("PUT b 1")

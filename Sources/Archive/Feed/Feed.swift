@@ -175,7 +175,9 @@ package final class Feed {
         let skews = logs.compactMap(\.skew).sorted()
         var next = cursor
         let entries = try builder.take(through: end, placement: &next.placement)
-        logs.removeAll { log in log.history.entries.last.map { $0.note.claim.isEmpty && $0.note.time <= end } == true }
+        // After `FeedCursor.listing`, a drained shard without a position would be read again as a new one.
+        let drainTime = passesSilentShards ? Int64.min : end
+        logs.removeAll { $0.history.entries.last.map { $0.note.claim.isEmpty && $0.note.time <= drainTime } == true }
         (next.time, next.positions) = (end, logs.map(\.position))
         cursor = next
         let keeper = logs.lazy.compactMap { $0.history.entry(at: end) }.first {
