@@ -45,6 +45,21 @@ import Testing
         #expect(isSentLater)
     }
 
+    /// Another member coordinates, so this node has no other reason to send the newcomer a PING.
+    @Test func `can drain a member one tick after its handshake`() throws {
+        var subject = Subject(nodeTimeout: .seconds(15)) { ($0.autopilot.isOn, $0.isBusAuthenticated) = (true, true) }
+        var (owner, newcomer) = (Peer("a"), Peer("b", ip: "10.0.0.3"))
+        (owner.header.handOver, newcomer.header.handOver) = (.isCapable, .isCapable)
+        (owner.header.slots, owner.header.configEpoch) = (SlotSet(0..<slotCount), 1)
+        _ = try subject.join(owner)
+        subject.live(.seconds(3), with: [owner])
+        _ = try subject.join(newcomer)
+
+        subject.live(.milliseconds(100), with: [owner, newcomer])
+
+        #expect(throws: Never.self) { try Autopilot.drain("\(newcomer.id)", isOn: true, &subject.state.core) }
+    }
+
     @Test mutating func `spreads the primaries, beginning at the end of a chain`() {
         let fleet = Fleet(members([["a", "b"], ["a", "b"], ["b", "c"]]))
 

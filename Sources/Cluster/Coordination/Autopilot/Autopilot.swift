@@ -76,6 +76,10 @@ struct Autopilot: ClusterService {
     mutating func tick(_ state: inout ClusterState) {
         if orders.advanceTask(&state) { self = Autopilot() }
         guard state.core.autopilotObstacle == nil else { return coordinator = nil }
+        // CLUSTER DRAIN needs an answered link, also to a member that has just joined.
+        for index in state.nodes.indices where state.nodes[index].inbound != nil {
+            _ = state.core.answeredLink(to: index)
+        }
         orders.updateRecord(&state)
         formation.askForVerdict(&state)
         if state.core.tickCount % 50 == 0 { returnIfForgotten(&state) }
