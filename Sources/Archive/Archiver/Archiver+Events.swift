@@ -92,9 +92,8 @@ extension Archiver {
         let present = parts.withLock { $0 }
         var facts = NodeFacts()
         (facts.settings, facts.isEnabled, facts.hasConsent) = (present.settings, present.marker != nil, hasConsent)
-        (facts.isClustered, facts.isReplica) = (
-            storage.core.isClusterEnabled, storage.core.conditions.current.isReplica
-        )
+        facts.isClustered = storage.core.isClusterEnabled
+        facts.isReplica = storage.core.conditions.current.isReplica
         (facts.claim, facts.obstacle) = (present.claims.claim, present.claims.obstacle)
         if facts.isClustered {
             facts.writer = host.clusterIdentity.map { WriterName(owner: $0.cluster, node: $0.node) }

@@ -105,9 +105,7 @@ struct AutopilotCoordinator: Sendable {
         var repetitionCount = 0
         if let last, last.step == step, now - last.time < .seconds(60) {
             guard now - last.time >= .milliseconds(250 << min(last.repetitionCount, 7)) else {
-                return .wait(
-                    "\(decision.sentence) That has not succeeded yet. The logs of both nodes say why."
-                )
+                return .wait("\(decision.sentence) That has not succeeded yet. The logs of both nodes say why.")
             }
             repetitionCount = last.repetitionCount + 1
         }

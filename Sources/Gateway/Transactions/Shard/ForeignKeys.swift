@@ -84,12 +84,7 @@ final class ForeignKeys: KeyOverlay {
     }
 
     /// Replaces or removes a key, and tells no one. Returns false if the payload cannot be read.
-    private func store(
-        _ content: KeyContent?,
-        as key: Key,
-        in database: Int,
-        _ keyspace: Keyspace
-    ) -> Bool {
+    private func store(_ content: KeyContent?, as key: Key, in database: Int, _ keyspace: Keyspace) -> Bool {
         keyspace.remove(key, in: database)
         guard let content else { return true }
         defer { if content.isBlessed { keyspace.setBlessed(true, key, in: database) } }
