@@ -210,6 +210,28 @@ import Testing
         #expect(try source.read(resumes: resumes) == ["SET b 1"])
     }
 
+    /// The target is a known shard, a new one without an upload, or a new one that has uploaded only its note.
+    @Test(arguments: [false, true], ["known", "new", "noted"])
+    func `passes the target of a move that has died before its upload`(resumes: Bool, kind: String) throws {
+        let target = kind == "known" ? first : WrittenLog(3, owning: 0..<0, in: source.archive)
+        (second.time, target.time) = (1050, 1050)
+        second.claim.owned.subtract(slot)
+        second.write("DEL a")
+        target.claim.owned.formUnion(slot)
+        (target.claim.epoch, target.donors) = (3, [second.id])
+        target.write("SET a 1")
+        if kind == "noted" { try target.uploadNotes() }
+        second.time = 1100
+        second.write("SET d 2")
+        for log in [first, second] where log !== target { try log.upload(through: 1200) }
+        #expect(try source.promoteEachShard(through: 1200).contains("SET d 2"))
+
+        try source.upload(through: 1300)
+        try target.upload(through: 1400)
+
+        #expect(try source.read(resumes: resumes) == ["SET a 1"])
+    }
+
     @Test func `knows the renamed commands of a passed step`() throws {
         first.settings = ReplaySettings(renamings: [("set", "put")])
         first.write("PUT b 1")

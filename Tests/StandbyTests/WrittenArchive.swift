@@ -84,12 +84,15 @@ final class WrittenLog {
         try uploadPart()
     }
 
+    func uploadNotes() throws {
+        guard !notes.isEmpty else { return }
+        let name = ObjectName(.notes(serial: serial), of: id, at: time)
+        try archive.write(Blob(Note.encoded(exchange(&notes, with: []))), as: "\(name)")
+    }
+
     /// Uploads the log without its last bytes. Further changes of the present time may follow.
     func uploadPart(keeping keptCount: Int = 0) throws {
-        if !notes.isEmpty {
-            let name = ObjectName(.notes(serial: serial), of: id, at: time)
-            try archive.write(Blob(Note.encoded(exchange(&notes, with: []))), as: "\(name)")
-        }
+        try uploadNotes()
         let range = offset - Int64(bytes.count)..<offset - Int64(keptCount)
         let name = ObjectName(.log(range, serial: serial, wallTime: time), of: id, at: time)
         try archive.write(Blob(Array(bytes.prefix(range.count))), as: "\(name)")

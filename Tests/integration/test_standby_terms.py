@@ -9,7 +9,7 @@ import pytest
 
 import tool
 from archives import Archive, apus, moment, status
-from gateways import is_error
+from gateways import is_error, slot_of
 from standbys import catch_up, contents, fails, form, state, wait_until
 from test_archive_history import WrongClock
 from test_standby_roles import Side, pair
@@ -238,6 +238,30 @@ def test_a_promotion_names_a_shard_that_has_died_first(start, tmp_path, flag):
         node.start()
     east.archive.catch_up()
     assert "{a}late" in lost_writes(printed) and ("INCR" in lost_writes(is_superseded(east.node))) != is_kept
+
+
+def test_a_promotion_names_the_dead_target_of_a_move(start, tmp_path):
+    options = (*DURABLE, "--appendfsync", "always", "--cluster-require-full-coverage", "no")
+    east, west = pair(start, tmp_path, (2, 0), *options)
+    target, slot = east.nodes[1], slot_of("{c}")
+    target.call("CONFIG", "SET", "archive-interval", 60)
+    time.sleep(0.5)
+    east.node.call("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", target.id)
+    wait_for_value("OK", lambda: target.call("SET", "{c}late", 1))
+    target.kill()
+    time.sleep(3)
+    east.node.call("INCR", "{b}")
+    wait_for(lambda: "INCR" in east.archive.run("find", "INCR", code=None).stdout.replace("No INCR", ""), 30)
+    east.node.kill()
+
+    refusal = tool.run("promote", west.node, "--yes", code=1).stderr
+    printed = tool.run("promote", west.node, "--each-shard", "--yes").stdout
+
+    assert "with 1 change" in refusal and west.node.call("GET", "{b}") == b"1"
+    for node in east.nodes:
+        node.start()
+    east.archive.catch_up()
+    assert "{c}late" in lost_writes(printed) and "INCR" not in lost_writes(printed)
 
 
 def test_no_cursor_of_the_feed_skips_the_late_changes_of_a_silent_shard(start, tmp_path):

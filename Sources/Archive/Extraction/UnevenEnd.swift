@@ -39,9 +39,7 @@ extension ArchiveReader {
             }
         } while !feed.isAtEnd && feed.cursor.time < lastTime
             && (count < UnevenEnd.changeLimit || lastChange <= usualEnd)
-        let slots = feed.silentShards.values.reduce(into: SlotSet()) {
-            if $1.time <= usualEnd { $0.formUnion($1.slots) }
-        }
+        let slots = feed.silentShards.reduce(into: SlotSet()) { if $1.time <= usualEnd { $0.formUnion($1.slots) } }
         guard lastChange > usualEnd, !slots.isEmpty else { return nil }
         return UnevenEnd(
             commonTime: window.logTo,

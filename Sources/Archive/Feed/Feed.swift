@@ -38,7 +38,9 @@ package final class Feed {
     /// reader must pass a limit to `next`.
     package var passesSilentShards = false
     /// The slots of the shards that were passed, and the logical times at which their logs end.
-    package private(set) var silentShards: [TimelineID: (slots: SlotSet, time: Int64)] = [:]
+    package private(set) var silentShards: [(slots: SlotSet, time: Int64)] = []
+    /// The passed slots whose owners have not uploaded their claims.
+    private var unclaimedSlots = SlotSet()
     private let options: Options
     private var ownership: Ownership
     /// The primary of each timeline has run at least until then.
@@ -150,7 +152,7 @@ package final class Feed {
         case .blocked(let cause): obstacle = cause
         }
         let step = end > cursor.time ? try take(through: end, builder) : nil
-        if step == nil, isAtEnd, !passSilentShard() { try requireWayOn() }
+        if step == nil, isAtEnd, !(passesSilentShards && passSilentShard()) { try requireWayOn() }
         mustRewind = false
         return step
     }
@@ -194,10 +196,15 @@ package final class Feed {
 
     /// Returns whether the feed goes on without the log that it has waited for.
     private func passSilentShard() -> Bool {
-        guard passesSilentShards, let log = wantedLog, !log.isPassed, !log.hasHole, let claim = log.history.lastClaim
-        else { return false }
-        silentShards[log.timeline] = (claim.claim.slots, log.readTime)
-        log.pass()
+        if let horizon, horizon.lacksOwner {
+            silentShards.append((horizon.slots, horizon.time))
+            unclaimedSlots.formUnion(horizon.slots)
+        } else if let log = wantedLog, !log.isPassed, !log.hasHole, let last = log.history.lastClaim {
+            silentShards.append((last.claim.slots, log.readTime))
+            log.pass()
+        } else {
+            return false
+        }
         (isAtEnd, obstacle) = (false, .horizon)
         return true
     }
@@ -289,8 +296,11 @@ package final class Feed {
             else { throw missing.damage }
             return earlierMarks[missing.start] = mark
         }
-        var horizon = Horizon(of: logs, ownership, after: cursor.time)
-        if let newcomer { horizon.limit(to: newcomer.note.time, for: newcomer.note.claim.slots) }
+        let passed = passesSilentShards ? unclaimedSlots : SlotSet()
+        var horizon = Horizon(of: logs, ownership, after: cursor.time, ignoring: passed)
+        if let note = newcomer?.note, case let slots = note.claim.slots.subtracting(isNew ? SlotSet() : passed) {
+            horizon.limit(to: note.time, for: slots, lacksOwner: true)
+        }
         for (log, end) in replacements { horizon.limit(to: min(end.time, log.readTime), for: horizon.slots) }
         if let reassignment { horizon.limit(to: reassignment.time, for: reassignment.slots) }
         (self.horizon, mustRewind) = (horizon, false)

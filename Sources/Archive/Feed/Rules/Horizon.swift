@@ -8,9 +8,11 @@ struct Horizon {
     private(set) var time = Int64.max
     /// The slots of which nothing later is known.
     private(set) var slots = SlotSet(0..<slotCount)
+    /// Whether the log of their next owner is missing, and not only behind.
+    private(set) var lacksOwner = false
 
     /// - Parameter start: the time of the cursor.
-    init(of logs: [ShardLog], _ ownership: Ownership, after start: Int64) {
+    init(of logs: [ShardLog], _ ownership: Ownership, after start: Int64, ignoring passed: SlotSet) {
         var claims: [(claim: Claim, end: Int64)] = []
         for log in logs {
             let all = log.history.entries.map(\.note)
@@ -24,19 +26,18 @@ struct Horizon {
             }
         }
         // Between two owners, a slot has no changes. So its next owner vouches for that time, too.
-        var (missing, migrating, importing) = (SlotSet(0..<slotCount), SlotSet(), SlotSet())
-        for (claim, end) in claims.sorted(by: { $0.end > $1.end }) {
+        var (missing, migrating, importing) = (SlotSet(0..<slotCount).subtracting(passed), SlotSet(), SlotSet())
+        let oldestNeeded = claims.sorted { $0.end > $1.end }.first { claim, _ in
             migrating.formUnion(claim.migrating)
             importing.formUnion(claim.importing)
             let rest = missing.subtracting(claim.owned).subtracting(migrating.intersection(importing))
-            guard !rest.isEmpty else {
-                limit(to: end, for: missing)
-                return
-            }
-            missing = rest
+            if !rest.isEmpty { missing = rest }
+            return rest.isEmpty
         }
-        limit(to: start, for: missing)
+        limit(to: oldestNeeded?.end ?? start, for: missing, lacksOwner: true)
     }
 
-    mutating func limit(to end: Int64, for slots: SlotSet) { if end < time { (time, self.slots) = (end, slots) } }
+    mutating func limit(to end: Int64, for slots: SlotSet, lacksOwner: Bool = false) {
+        if end < time, !lacksOwner || !slots.isEmpty { (time, self.slots, self.lacksOwner) = (end, slots, lacksOwner) }
+    }
 }
