@@ -1,5 +1,8 @@
 """A standby keeps its keys when two faults of its source meet, and says what has happened."""
 
+import re
+import shutil
+import signal
 import time
 
 import pytest
@@ -8,6 +11,7 @@ import tool
 from archives import Archive, status
 from gateways import is_error, slot_of
 from standbys import DEBUG, catch_up, contents, fails, form, state
+from test_standby_roles import order, pair
 from wire import wait_for_value
 
 pytestmark = [pytest.mark.apus_only, pytest.mark.not_in_sample]
@@ -252,3 +256,47 @@ def test_a_copy_keeps_the_producers_of_a_stream(start, archive):
     tool.run("promote", standby, "--yes")
 
     assert standby.call(*entry) == first
+
+
+def prepare_yield(source, standby):
+    """Writes two keys, and returns the words of the order with which the source yields."""
+    source.entry.call("MSET", "{a}", 1, "{b}", 1)
+    catch_up(standby.node)
+    standby.archive.catch_up()
+    other = order(standby.node, "DESCRIBE")
+    return "YIELD", other["archive-url"], other["archive-id"], other["identity"]
+
+
+def test_a_former_source_names_its_remedy_if_the_standby_loses_a_shard_in_the_switch(start, tmp_path):
+    east, west = pair(start, tmp_path, (2, 2), "--appendonly", "yes", "--appendfsync", "always")
+    words, victim = prepare_yield(east, west), west.nodes[1]
+    victim.kill()
+    shutil.rmtree(victim.folder / "appendonlydir")
+    order(east.node, *words)
+    victim.start()
+    wait_for_value(2, lambda: west.entry.call("INCR", "{a}"), 60)
+
+    failure = tool.run("switch", east.node, west.node, "--yes", "--timeout", 3, code=1).stderr
+
+    assert "same command" not in failure and "lost-data" not in victim.info()["cluster_findings"]
+    west.archive.catch_up()
+    tool.run(*re.search("`apus cluster (standby [^`]*)`", failure)[1].split(), "--yes")
+    catch_up(east.node)
+    assert east.entry.call("MGET", "{a}", "{b}") == [b"2", b"1"]
+
+
+def test_a_switch_sends_no_client_to_a_standby_that_has_lost_all_its_data(start, tmp_path):
+    east, west = pair(start, tmp_path, (0, 0))
+    words = prepare_yield(east, west)
+    # The standby must not learn of the yield.
+    west.node.pause()
+    order(east.node, *words)
+    east.archive.path.rename(east.archive.folder / "away")
+    west.node.resume()
+
+    with tool.launch("switch", east.node, west.node, "--yes") as switch:
+        assert any("follow it" in line for line in switch.stdout)
+        west.node.restart(signal.SIGKILL)
+        printed = switch.communicate(timeout=60)[0]
+
+    assert switch.returncode == 1 and "Send the clients" not in printed and "`apus cluster promote" in printed

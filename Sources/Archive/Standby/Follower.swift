@@ -30,6 +30,9 @@ final class Follower {
         func update(_ progress: Progress) {}
     }
 
+    private static let adviceAfterYield =
+        "When that side takes writes and reports no lost data, it has all keys, and `apus cluster standby --force` copies them."
+
     /// See `Intake.conclude`.
     var remark: String?
     private let data: LocalData
@@ -125,10 +128,8 @@ final class Follower {
             return try copy(from: url, wanted, within: limit, note: note)
         }
         sourceCopy = nil
-        try data.commit(
-            StandbyBatch(after: data.state(), data.target(forSourceCluster: true)),
-            patienceMilliseconds: LocalData.patienceMilliseconds
-        ) {
+        let batch = StandbyBatch(after: try data.state(), data.target(forSourceCluster: true))
+        try data.commit(batch, patienceMilliseconds: LocalData.patienceMilliseconds) {
             ($0.progress.cursor, $0.progress.wallTime) = (feed.cursor, wallTime)
         }
         (self.feed, base, openIntents) = (feed, feed.cursor, feed.cursor.openIntents)
@@ -168,13 +169,8 @@ final class Follower {
         var batch = StandbyBatch(after: try data.state(), data.target(forSourceCluster: true))
         try batch.add(["FLUSHALL"], in: 0)
         try data.commit(batch, skipsAhead: true, patienceMilliseconds: LocalData.patienceMilliseconds) {
-            $0.beginCopy(
-                from: url,
-                at: time,
-                identity: .random(in: 1 ... .max),
-                now: data.node.storage.logicalClock.time(),
-                note: note
-            )
+            let now = data.node.storage.logicalClock.time()
+            $0.beginCopy(from: url, at: time, identity: .random(in: 1 ... .max), now: now, note: note)
         }
         try data.patiently {
             try data.announce(source: url)
@@ -237,8 +233,9 @@ final class Follower {
             try data.runChores()
             try adoptDefinitions(from: feed.archive)
             return outcome
-        } catch let cause as FeedBreak where cause.kind == .unloggedChange {
-            guard try data.state().role != .yielded else { throw cause }
+        } catch let cause as FeedBreak {
+            guard try data.state().role != .yielded else { throw ArchiveError("\(cause) \(Self.adviceAfterYield)") }
+            guard cause.kind == .unloggedChange else { throw cause }
             let time = max(cause.time, progress.cursor?.time ?? 0)
             do { try copy(from: progress.url, .firstAfter(time), within: limit) } catch {
                 throw ArchiveError("\(cause) \(error)")

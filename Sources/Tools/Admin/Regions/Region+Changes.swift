@@ -39,9 +39,11 @@ extension Region {
                     throw AdminError("A failover in \(name) has taken the first step back.")
                 }
                 let state = try standby.order("HURRY")
-                guard state.leads || state["identity"] == other["identity"] else { throw lostSuccessor }
-                return state.leads
+                // A standby that has lost all its data has no role, like a side that has always led.
+                guard state["role"] == "leading" || state["identity"] == other["identity"] else { throw lostSuccessor }
+                return state["role"] == "leading"
             }
+            reporter.expect(.unfinished("No write is lost. \(name) follows by itself, or its error names the remedy."))
             reporter.note("\(standby.name) takes writes. Send the clients there.")
             try wait(reporter) { $0["standby_role"] == "following" }
         }
