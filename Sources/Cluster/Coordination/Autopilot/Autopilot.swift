@@ -55,7 +55,7 @@ struct Autopilot: ClusterService {
         }
         guard index != .myself else { return setDraining(isOn, &core) }
         guard core.nodes[index].flags.isDisjoint(with: [.failed, .suspected]), core.send(.drain(isOn), to: index) else {
-            throw .autopilot("The node does not answer. CLUSTER FORGET removes a dead node.")
+            throw .autopilot("The node does not answer. If it is new, try again. CLUSTER FORGET removes a dead node.")
         }
     }
 
