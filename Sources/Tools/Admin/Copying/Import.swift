@@ -55,13 +55,7 @@ extension RemoteCluster {
             let tally = ProgressCounter(title: "Copying", total: source.keyCount, unit: "keys", reporter)
             let creation = IndexCreation(target)
             let followers = source.shards.map { shard in
-                ImportReplica(
-                    shard,
-                    into: target,
-                    present: present.filter(shard.holds),
-                    tally,
-                    creation
-                )
+                ImportReplica(shard, into: target, present: present.filter(shard.holds), tally, creation)
             }
             defer { for follower in followers { follower.stop() } }
             reporter.expect(ImportWatch.unfinished)
